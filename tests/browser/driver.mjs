@@ -17,6 +17,9 @@ const { chromium } = require('playwright-core');
 /** What the test was given: at least `base`, the address of the server under test. */
 export const given = JSON.parse(process.argv[2] ?? '{}');
 
+/** The first of several passes, or with `repeats` all others, which a test of level 2 asks for. */
+export const passes = (all) => (given.repeats ? all.slice(1) : all.slice(0, 1));
+
 const CHROMIUM = process.env.CHROMIUM ?? '/usr/bin/chromium-headless-shell';
 // Far more than a busy machine needs: it ends what hangs, and measures nothing.
 const DEADLINE_MS = 600_000;

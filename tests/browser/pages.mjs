@@ -1,6 +1,6 @@
 // Every page in both themes, at three widths: nothing wider than the window, at the narrow and the wide one no
 // violation of WCAG 2.2 AA, and the same pages without JavaScript; hostile labels, too.
-import { assert, given, test, violations } from './driver.mjs';
+import { assert, given, passes, test, violations } from './driver.mjs';
 import { hostile, post } from './seed.mjs';
 
 const { base } = given;
@@ -22,11 +22,13 @@ await test(async (t) => {
     `silences/new?filter=${encodeURIComponent('{a=~"("}')}`,
   ];
   const found = [];
-  for (const width of [320, 768, 1440]) {
+  const both = ['light', 'dark'];
+  const views = [[1440, ['light']], [1440, ['dark']], [768, both], [320, both]];
+  for (const [width, themes] of passes(views)) {
     const page = await t.page({ width });
     for (const path of paths) {
       await page.goto(`${base}/${path}`);
-      for (const theme of ['light', 'dark']) {
+      for (const theme of themes) {
         await page.emulateMedia({ colorScheme: theme });
         const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
         if (wide > 0) found.push(`${theme} ${width} /${path}: ${wide} px wider than the window`);
@@ -38,6 +40,7 @@ await test(async (t) => {
     await t.close(page, /status of 404/);
   }
   assert.deepEqual([...new Set(found)], []);
+  if (given.repeats) return;
 
   const bare = await t.page({ script: false });
   for (const path of paths) {

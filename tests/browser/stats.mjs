@@ -1,7 +1,7 @@
 // The balancer's page: at a glance, in both themes, on a phone, with the keyboard, without JavaScript; changes with and without
 // the right to them; it comes anew by itself. And what a browser sees when no server is left.
 // The picture of the manual is this page before three nodes under some load, signed in: light, 1100 by 845 px.
-import { assert, eventually, given, test, violations } from './driver.mjs';
+import { assert, eventually, given, passes, test, violations } from './driver.mjs';
 
 const { base, front, token } = given;
 const stats = `${base}/stats`;
@@ -40,24 +40,24 @@ async function flaws(page) {
 
 await test(async (t) => {
   const found = [];
-  for (const theme of ['light', 'dark']) {
-    for (const width of [320, 768, 1400]) {
-      const looking = await t.page({ theme, width });
-      const look = async (path) => {
-        await looking.goto(`${stats};norefresh${path}`);
-        for (const line of await flaws(looking)) found.push(`${theme} ${width} ${path}: ${line}`);
-      };
-      await look('');
-      // Axe takes its time: colours differ by theme, targets by width, the other views by little.
-      if ((theme === 'dark') === (width === 320) && width !== 768) {
-        for (const path of ['?minutes=5', '?scope=nothing', ';change;st=DENY']) await look(path);
-        await looking.request.post(stats, { form: { token } });
-        await look(';change;st=DENY?why=last-server&b=alertmanager_backend&s=n1&action=drain');
-      }
-      await t.close(looking);
+  const views = [1400, 768, 320].flatMap((width) => [['light', width], ['dark', width]]);
+  for (const [theme, width] of passes(views)) {
+    const looking = await t.page({ theme, width });
+    const look = async (path) => {
+      await looking.goto(`${stats};norefresh${path}`);
+      for (const line of await flaws(looking)) found.push(`${theme} ${width} ${path}: ${line}`);
+    };
+    await look('');
+    // Axe takes its time: colours differ by theme, targets by width, the other views by little.
+    if ((theme === 'dark') === (width === 320) && width !== 768) {
+      for (const path of ['?minutes=5', '?scope=nothing', ';change;st=DENY']) await look(path);
+      await looking.request.post(stats, { form: { token } });
+      await look(';change;st=DENY?why=last-server&b=alertmanager_backend&s=n1&action=drain');
     }
+    await t.close(looking);
   }
   assert.deepEqual([...new Set(found)], []);
+  if (given.repeats) return;
 
   // At a glance, without JavaScript.
   const page = await t.page({ script: false });

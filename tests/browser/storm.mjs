@@ -1,7 +1,7 @@
 // A storm: its cause is on the first screen, nothing moves under the pointer, and a silence covers what its button says.
 // With `shift`, that shift acknowledges or takes over the 2,000 alerts that tests/e2e/cluster/on_call.rs has posted.
 // With `into`, pictures of what people see go there.
-import { assert, eventually, given, test, violations } from './driver.mjs';
+import { assert, eventually, given, passes, test, violations } from './driver.mjs';
 import { expire, post, storm } from './seed.mjs';
 
 const { base, into } = given;
@@ -18,31 +18,32 @@ const created = async (page) => {
 };
 
 async function causeIsOnTheFirstScreen(t) {
-  for (const [width, height] of [[1400, 800], [360, 740]]) {
-    for (const [theme, script] of [['light', true], ['dark', true], ['light', false]]) {
-      const page = await t.page({ width, height, theme, script });
-      for (const view of ['', 'by=rack', 'filter=severity=critical', 'sort=oldest']) {
-        await page.goto(`${base}/alerts?${view}`);
-        const first = page.locator('.group').first().locator('summary').first();
-        assert.match(await first.innerText(), /SwitchDown/, view);
-        const box = await first.boundingBox();
-        assert.ok(box.y + box.height <= height, `${view}: the cause is at ${box.y} px`);
-        assert.equal(await page.evaluate(() => document.documentElement.scrollWidth > innerWidth), false, view);
-        if (script && theme === 'light') console.log(`${width} px, /alerts?${view}: the cause is at ${Math.round(box.y)} px`);
-        if (script && !view) assert.deepEqual(await violations(page), [], view);
-        if (script) await look(page, `storm-${theme}-${width}-${view.slice(0, 2)}`);
-      }
-      await page.goto(base);
-      for (const line of await page.locator('.group, .folded').all()) assert.ok((await line.boundingBox()).height < 45, 'one line');
-      assert.match(await page.locator('.overview').innerText(), /rack=r12 5\d %/);
-      await group(page, 'NodeDown').locator('summary').first().click();
-      assert.equal(await group(page, 'NodeDown').locator('.alert .name').first().innerText(), 'NodeDown on node-11', 'the oldest first');
-      if (script) await look(page, `open-${theme}-${width}`);
-      assert.equal(await page.locator('.folded').count(), 3);
-      await page.locator('.folded:has-text("20 × CertificateExpired")').click();
-      await eventually('the old ones are listed', async () => (await page.locator('.alert:visible').count()) === 20);
-      await t.close(page);
+  const modes = [['light', true], ['dark', true], ['light', false]];
+  const screens = [[1400, 800], [360, 740]].flatMap((size) => modes.map((mode) => [size, mode]));
+
+  for (const [[width, height], [theme, script]] of passes(screens)) {
+    const page = await t.page({ width, height, theme, script });
+    for (const view of ['', 'by=rack', 'filter=severity=critical', 'sort=oldest']) {
+      await page.goto(`${base}/alerts?${view}`);
+      const first = page.locator('.group').first().locator('summary').first();
+      assert.match(await first.innerText(), /SwitchDown/, view);
+      const box = await first.boundingBox();
+      assert.ok(box.y + box.height <= height, `${view}: the cause is at ${box.y} px`);
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth > innerWidth), false, view);
+      if (script && theme === 'light') console.log(`${width} px, /alerts?${view}: the cause is at ${Math.round(box.y)} px`);
+      if (script && !view) assert.deepEqual(await violations(page), [], view);
+      if (script) await look(page, `storm-${theme}-${width}-${view.slice(0, 2)}`);
     }
+    await page.goto(base);
+    for (const line of await page.locator('.group, .folded').all()) assert.ok((await line.boundingBox()).height < 45, 'one line');
+    assert.match(await page.locator('.overview').innerText(), /rack=r12 5\d %/);
+    await group(page, 'NodeDown').locator('summary').first().click();
+    assert.equal(await group(page, 'NodeDown').locator('.alert .name').first().innerText(), 'NodeDown on node-11', 'the oldest first');
+    if (script) await look(page, `open-${theme}-${width}`);
+    assert.equal(await page.locator('.folded').count(), 3);
+    await page.locator('.folded:has-text("20 × CertificateExpired")').click();
+    await eventually('the old ones are listed', async () => (await page.locator('.alert:visible').count()) === 20);
+    await t.close(page);
   }
 }
 
@@ -220,6 +221,8 @@ async function smallStorm(t) {
     return counts.every((count) => count === 21);
   });
   await causeIsOnTheFirstScreen(t);
+  if (given.repeats) return;
+
   for (const script of [true, false]) await silencesCoverWhatWasChosen(t, script);
   await fewKeysSilenceTheCause(t);
   await nothingMoves(t);

@@ -1,6 +1,6 @@
 // "I'm on it": on a phone without JavaScript, and for a group by somebody whose name the browser knows after the first time.
 // With `into`, pictures of what people see go there.
-import { assert, eventually, given, onceShown, test, violations } from './driver.mjs';
+import { assert, eventually, given, onceShown, passes, test, violations } from './driver.mjs';
 import { expire, night, post } from './seed.mjs';
 
 const { base, into } = given;
@@ -17,7 +17,7 @@ async function look(page, name) {
   if (into) await page.screenshot({ path: `${into}/${name}.png` });
 }
 
-await test(async (t) => {
+async function withoutJavaScript(t) {
   const phone = await t.page({ script: false, width: 360, height: 740 });
   await phone.goto(base);
   await phone.locator(`.alert:has-text("QueueGrows") ${mine}`).click();
@@ -35,9 +35,14 @@ await test(async (t) => {
   await phone.locator(`.acts ${mine}`).waitFor();
   assert.equal((await acknowledgements()).length, 0);
   await t.close(phone);
+}
+
+await test(async (t) => {
+  if (!given.repeats) await withoutJavaScript(t);
 
   const [disk] = night();
-  for (const [theme, width] of [['light', 1280], ['dark', 1280], ['light', 360], ['dark', 360]]) {
+  const views = [['light', 360], ['dark', 360], ['light', 1280], ['dark', 1280]];
+  for (const [theme, width] of passes(views)) {
     const cluster = `${theme}-${width}`;
     const fires = (labels) => ({ ...disk, labels: { ...disk.labels, cluster, ...labels } });
     await post(base, [...[1, 2, 3].map((n) => fires({ instance: `db-${n}:9100` })), fires({ alertname: 'LongQueue', team: 'ops' })]);

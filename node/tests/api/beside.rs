@@ -742,7 +742,7 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_hundred_sequences_of_requests_get_the_same_answers() {
+async fn three_hundred_sequences_of_requests_get_the_same_answers_level_2() {
     // 0.25 knows only the classic names and matchers.
     let node = Node::start(CONFIG, |options, _| options.features.classic_mode = true).await;
     let (ids, seen, rows) = Default::default();

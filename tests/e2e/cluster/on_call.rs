@@ -57,10 +57,21 @@ fn page(port: u16, path: &str) -> String {
 
 #[test]
 fn a_storm_fits_one_screen_and_stands_still() {
+    browse_storm(false);
+}
+
+#[test]
+fn a_storm_fits_the_other_themes_and_widths_level_2() {
+    browse_storm(true);
+}
+
+fn browse_storm(repeats: bool) {
     let (topology, _sink) = start();
     let nodes: Vec<String> = topology.nodes.iter().map(|node| address(node.port)).collect();
     let into = std::env::var("PAGE_PICTURES").ok();
-    browse("storm", &json!({"base": address(topology.port), "nodes": nodes, "into": into}));
+    let base = address(topology.port);
+
+    browse("storm", &json!({"base": base, "nodes": nodes, "into": into, "repeats": repeats}));
 }
 
 /// The lead's time is up during the test; the director's is not.
@@ -119,7 +130,7 @@ fn alerts_of(messages: &[Told]) -> impl Iterator<Item = &Value> {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "end-to-end tests live in real time")]
-fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clicks() {
+fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clicks_level_2() {
     let team = Sink::start();
     let lead = Sink::start();
     let config = ESCALATING.replace("TEAM", &team.url()).replace("LEAD", &lead.url());

@@ -25,6 +25,15 @@ fn printed_token(flag: &str, path: &Path) -> Result<String, String> {
 
 #[test]
 fn the_page_is_for_everyone_and_changes_need_the_token() {
+    browse_page(false);
+}
+
+#[test]
+fn the_page_fits_the_other_themes_and_widths_level_2() {
+    browse_page(true);
+}
+
+fn browse_page(repeats: bool) {
     let directory = TempDir::new().expect("a temporary directory");
     let (file, socket) = (directory.path().join("lb.yml"), directory.path().join("lb.sock"));
     let (sinks, port, stats) = ([Sink::start(), Sink::start()], free_port(), free_port());
@@ -52,7 +61,8 @@ fn the_page_is_for_everyone_and_changes_need_the_token() {
     let token = eventually("the token", LIMIT, || printed_token("--config.file", &file).ok());
     assert_eq!(printed_token("--admin.socket", &socket).as_ref(), Ok(&token));
     let [base, front] = [stats, port].map(|port| format!("http://127.0.0.1:{port}"));
-    browse("stats", &json!({"base": base, "front": front, "token": token.trim_end()}));
+    let token = token.trim_end();
+    browse("stats", &json!({"base": base, "front": front, "token": token, "repeats": repeats}));
 }
 
 #[test]

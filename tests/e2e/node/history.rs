@@ -164,7 +164,7 @@ receivers:
 }
 
 #[test]
-fn a_night_is_found_after_a_storm() {
+fn a_night_is_found_after_a_storm_level_2() {
     let slack = Server::start([Reply::text(200, "ok")]);
     let node = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);
 

@@ -92,8 +92,17 @@ fn run_shown(node: &Node, path: &str) -> String {
 
 #[test]
 fn every_page_is_for_everyone_and_hostile_labels_run_nothing() {
+    browse_pages(false);
+}
+
+#[test]
+fn every_page_fits_the_other_themes_and_widths_level_2() {
+    browse_pages(true);
+}
+
+fn browse_pages(repeats: bool) {
     let (topology, _sink) = night();
-    browse("pages", &json!({"base": address(topology.nodes[0].port)}));
+    browse("pages", &json!({"base": address(topology.nodes[0].port), "repeats": repeats}));
 }
 
 #[test]
@@ -367,17 +376,33 @@ fn silence_form_previews_its_scopes_against_the_history() {
 }
 
 #[test]
-fn every_form_works_by_keyboard_and_by_mouse() {
-    for device in ["keyboard", "mouse"] {
-        let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];
-        let sink = Sink::start();
-        let node = start_with(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
-        browse("form", &json!({"base": address(node.port), "device": device}));
-    }
+fn every_form_works_by_mouse() {
+    browse_forms("mouse");
+}
+
+#[test]
+fn every_form_works_by_keyboard_level_2() {
+    browse_forms("keyboard");
+}
+
+fn browse_forms(device: &str) {
+    let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];
+    let sink = Sink::start();
+    let node = start_with(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
+    browse("form", &json!({"base": address(node.port), "device": device}));
 }
 
 #[test]
 fn who_takes_alerts_is_asked_once_and_seen_by_all() {
+    browse_acknowledgements(false);
+}
+
+#[test]
+fn alerts_are_acknowledged_in_the_other_themes_and_widths_level_2() {
+    browse_acknowledgements(true);
+}
+
+fn browse_acknowledgements(repeats: bool) {
     let node = start(&[], "/-/ready");
     // Nobody is notified during the test.
     let config = CONFIG.replace("SINK", "http://127.0.0.1:9/").replace("wait: 1s", "wait: 1h");
@@ -386,7 +411,9 @@ fn who_takes_alerts_is_asked_once_and_seen_by_all() {
     assert_eq!(answer.status, 200, "{}", answer.body);
     let base = address(node.port);
     browse("night", &json!({"base": base}));
-    browse("take", &json!({"base": base, "into": std::env::var("PAGE_PICTURES").ok()}));
+
+    let into = std::env::var("PAGE_PICTURES").ok();
+    browse("take", &json!({"base": base, "into": into, "repeats": repeats}));
 }
 
 /// As [`CONFIG`], but the pager is notified half an hour later than the team.

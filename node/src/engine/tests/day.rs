@@ -588,7 +588,7 @@ fn line(heard: &Heard) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_day_of_two_thousand_alerts_is_notified_as_the_model_says() {
+async fn a_day_of_two_thousand_alerts_is_notified_as_the_model_says_level_2() {
     let steps = script(0x5eed);
     let world = World::new().await;
     world.configure(CONFIG);

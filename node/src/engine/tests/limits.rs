@@ -269,7 +269,7 @@ async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn resolved_alerts_that_fire_again_stay_within_the_budget() {
+async fn resolved_alerts_that_fire_again_stay_within_the_budget_level_2() {
     let world = World::new().await;
     world.configure(&CONFIG.replace("receiver: nobody,", "receiver: hook, group_by: ['...'],"));
     let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };

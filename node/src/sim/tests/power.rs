@@ -75,7 +75,7 @@ enum Edit {
 
 #[test]
 #[expect(clippy::print_stdout, reason = "the rates are read when the record is renewed")]
-fn the_checker_objects_to_damaged_traces_at_the_recorded_rates() {
+fn the_checker_objects_to_damaged_traces_at_the_recorded_rates_level_2() {
     let mut traces = BTreeMap::new();
     let mut shortfalls = Vec::new();
 

@@ -845,7 +845,7 @@ fn old_c_library_is_refused() {
 
 /// Killed after any command that it calls, a run is completed by the next one, or undone by `--uninstall`.
 #[test]
-fn run_killed_anywhere_is_mended_by_the_next() {
+fn run_killed_anywhere_is_mended_by_the_next_level_2() {
     let config = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/etc/alertmanager.yml");
     let arguments = [&GUIDE[..], &["--config", config]].concat();
     let bare = |host: &Host| host.state().replace("ufw: \n", "");
