@@ -106,7 +106,10 @@ impl Ledger {
         group: &GroupState<'_>,
         policy: &Policy,
     ) -> Option<Reason> {
-        let is_due = !resolved.is_empty() || self.is_firing_due(firing, group, policy);
+        // A fallback is reviewed between flushes too, but only a flush ends what it knows.
+        let awaits_flush = |hash: &AlertHash| policy.is_fallback && self.knows(*hash);
+        let is_due =
+            !resolved.iter().all(awaits_flush) || self.is_firing_due(firing, group, policy);
 
         is_due.then(|| {
             if firing.is_empty() {

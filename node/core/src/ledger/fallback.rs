@@ -233,8 +233,16 @@ impl Ledger {
                     && row.episode >= Moment::at(tick)
             };
 
-            let is_covered =
-                |row: &Row| row.is_owed() || (has_had(row) && (is_over || is_just_resolved(row)));
+            // A flap between two flushes renews the debt, but not the fallback's message.
+            let has_known_until_end = |row: &Row| {
+                is_over && row.opened > Moment::NEVER && row.episode > Moment::at(*received_at)
+            };
+
+            let is_covered = |row: &Row| {
+                row.is_owed()
+                    || has_known_until_end(row)
+                    || (has_had(row) && (is_over || is_just_resolved(row)))
+            };
             if !self.rows.get(&member.hash).is_some_and(is_covered) {
                 self.update(member.hash, moment, Row::owe);
             }

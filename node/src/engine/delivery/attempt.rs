@@ -161,15 +161,28 @@ pub(super) fn due(
         Some(limit) => ledger.due_after_failure(group, policy, limit),
         None => ledger.due(group, policy),
     };
-    let policy = flush.policy(integration);
-    let content = due_by(&policy)?;
+    let mut policy = flush.policy(integration);
+    let mut content = due_by(&policy)?;
+    if !integration.is_fallback() {
+        return Some(content);
+    }
 
     // A fallback gets repeats only while the receiver that it stands in for fails. The reason does
     // not identify a repeat: it is "new alerts" if one of the alerts has fired anew.
-    if integration.is_fallback() && !Watch::read(flush, integration, group).has_failed() {
-        return due_by(&Policy { repeat_interval: Duration::MAX, ..policy });
+    let watch = Watch::read(flush, integration, group);
+    if !watch.has_failed() {
+        policy.repeat_interval = Duration::MAX;
+        content = due_by(&policy)?;
     }
-    Some(content)
+
+    // The resolutions of a flush share a message with its new alerts, or they would be a false
+    // all-clear. The close of a catch-up does not wait.
+    let is_sequel = ledger.sent.as_ref().is_some_and(|sent| sent.is_partial);
+    let only_resolves = !ledger.is_firing_due(&content.firing, group, &policy);
+    let waits =
+        only_resolves && !is_sequel && !content.is_partial && watch.expects_handover(ledger);
+
+    (!waits).then_some(content)
 }
 
 impl AttemptTask {

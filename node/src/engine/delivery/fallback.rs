@@ -11,7 +11,7 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::{Ledger, Streak};
+use tocsin_core::ledger::{Ledger, Moment, Streak};
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
 use tocsin_core::time;
@@ -27,6 +27,8 @@ pub(super) struct Watch {
     /// When to look again; `None` if none of the integrations has firing due.
     pub(super) until: Option<Timestamp>,
     failed: Vec<FailedIntegration>,
+    /// The live alerts that a failed integration is owed, each with its last success.
+    expected: Vec<(AlertHash, Moment)>,
 }
 
 struct FailedIntegration {
@@ -57,6 +59,14 @@ impl Watch {
         !self.failed.is_empty()
     }
 
+    /// Whether the fallback with this ledger may be about to get a further live alert, from an
+    /// integration that has delivered nothing since the fallback's last message.
+    pub(super) fn expects_handover(&self, ledger: &Ledger) -> bool {
+        self.expected
+            .iter()
+            .any(|(hash, success)| *success < ledger.confirmed_at() && !ledger.needs(*hash))
+    }
+
     /// Records in the fallback's ledger that it is owed what has failed.
     pub(super) fn hand_over(&self, flush: &Flush, fallback: &ActiveIntegration) {
         let Flush { shared, route, .. } = flush;
@@ -85,6 +95,12 @@ impl Watch {
         // Usually the outcome of an attempt ends the wait sooner.
         let until = self.until.get_or_insert(time::add(group.now, flush.route.group_interval));
         let Some(streak) = &ledger.streak else { return };
+
+        let owed = group.hashes(|member| member.is_active() && ledger.owes(member.hash));
+        let mut owed = HashSet::from_iter(owed);
+        remove_notified(flush, fallback, &mut owed);
+        self.expected.extend(owed.into_iter().map(|hash| (hash, ledger.confirmed_at())));
+
         let falls_back_at = falls_back_at(flush, integration, streak);
         if group.now < falls_back_at {
             *until = falls_back_at.min(*until);

@@ -3,8 +3,9 @@
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
 use crate::sim::config::Reload;
+use crate::sim::run::run;
 use crate::sim::scenario::{
-    Behaviour, Fault, FaultKind, MINUTE, SECOND, Scenario, Silence, Target,
+    Behaviour, Fault, FaultKind, MINUTE, Post, SECOND, Scenario, Silence, Target,
 };
 
 /// One alert is due at second 22, and its receiver fails throughout.
@@ -71,6 +72,93 @@ fn a_failing_resolution_falls_back_only_when_a_new_alert_is_due() {
     scenario.posts.push(post(120, 2..3, seconds(120, 3_600)));
 
     check(scenario, &["202 firing"]);
+}
+
+const FAILURES: [Behaviour; 6] = [
+    Behaviour::Reject,
+    Behaviour::Unavailable,
+    Behaviour::RefuseConnections,
+    Behaviour::DropPackets,
+    Behaviour::Stuck,
+    Behaviour::RateLimit(20 * SECOND),
+];
+
+/// The fallback's messages after its first one, which is about alert 0 of [`one_group`]. Each line
+/// has the second of the preceding flush, the firing alerts and the resolved alerts.
+///
+/// The checker is not asked, because it counts the wait for a hanging attempt as a delay.
+fn follow_ups(nodes: usize, fault: Fault, posts: &[Post]) -> Vec<String> {
+    let mut scenario = one_group(nodes, 2);
+    scenario.length = 330 * SECOND;
+    scenario.config.add_fallback(30 * SECOND);
+    scenario.faults.push(fault);
+    scenario.posts.extend_from_slice(posts);
+
+    let requests = run(&scenario).requests.into_iter().filter(|request| request.endpoint == 1);
+    let lines = requests.skip(1).map(|request| {
+        let flush = 22 + (request.at / SECOND - 22) / 90 * 90;
+        format!("{flush} {:?} {:?}", request.firing, request.resolved)
+    });
+    lines.collect()
+}
+
+fn replaced_at_second_130() -> [Post; 2] {
+    [post(130, 0..1, seconds(20, 130)), post(130, 1..2, seconds(130, 3_600))]
+}
+
+#[test]
+fn a_resolution_shares_its_message_with_the_alert_that_its_flush_hands_over() {
+    for nodes in [1, 3] {
+        for behaviour in FAILURES {
+            let fault = receiver(behaviour, seconds(0, 330));
+            let messages = follow_ups(nodes, fault, &replaced_at_second_130());
+
+            assert_eq!(messages, ["202 [1] [0]"], "{nodes} nodes, {behaviour:?}");
+        }
+    }
+}
+
+/// The repeat of second 112 fails. The flush of second 202 ends that streak, and starts a new one.
+#[test]
+fn a_fallback_that_has_taken_a_repeat_gets_no_all_clear_before_the_next_alert() {
+    let mut scenario = one_group(1, 2);
+    scenario.config.routes[0].repeat_interval = 80 * SECOND;
+    scenario.config.add_fallback(30 * SECOND);
+    scenario.config.endpoints[0].send_resolved = false;
+    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(100, 240)));
+    scenario.posts.extend([post(160, 0..1, seconds(20, 160)), post(160, 1..2, seconds(160, 900))]);
+
+    let requests = run(&scenario).requests.into_iter().filter(|request| request.endpoint == 1);
+    let messages = Vec::from_iter(requests.map(|one| (one.at / SECOND, one.firing, one.resolved)));
+    assert_eq!(messages, [(142, vec![0], vec![]), (232, vec![1], vec![0])]);
+}
+
+#[test]
+fn an_alert_that_the_recovered_receiver_takes_does_not_keep_the_fallback_open() {
+    for behaviour in [Behaviour::Reject, Behaviour::Unavailable] {
+        let fault = receiver(behaviour, seconds(0, 150));
+
+        assert_eq!(
+            follow_ups(3, fault, &replaced_at_second_130()),
+            ["202 [] [0]"],
+            "{behaviour:?}"
+        );
+    }
+}
+
+#[test]
+fn a_flap_between_two_flushes_sends_the_fallback_nothing() {
+    let posts = [
+        post(120, 0..1, seconds(20, 120)),
+        post(170, 0..1, seconds(170, 3_600)),
+        post(250, 0..1, seconds(170, 250)),
+    ];
+
+    for behaviour in FAILURES {
+        let fault = receiver(behaviour, seconds(0, 330));
+
+        assert_eq!(follow_ups(1, fault, &posts), ["292 [] [0]"], "{behaviour:?}");
+    }
 }
 
 /// The alerts share a group that is due at second 22 and then every 90 s. Only the first one fires.
