@@ -121,7 +121,7 @@ impl Matcher {
     }
 
     /// All label values for which the condition holds, if it is `=` or an expression that stands for a few words.
-    pub(crate) fn values(&self) -> Option<impl Iterator<Item = &str>> {
+    pub fn values(&self) -> Option<impl Iterator<Item = &str>> {
         let words = match self.op {
             MatchOp::Equal => &[],
             MatchOp::Regex => self.regex.as_ref()?.words()?,

@@ -34,7 +34,49 @@ async fn the_form_of_a_large_message_spares_other_alerts() {
     let form = get(format!("/silences/new?message={message}"));
     let page = form.until(node.address, |page| page.body.contains("Affected alerts: 150<")).await;
     assert!(page.body.contains("Any pod in mail<"), "{page:?}");
+    assert!(page.body.contains("Only these 150 alerts: Unready<"), "{page:?}");
     node.stop().await;
+}
+
+/// Full disks, each with a host and a mount point of its own. Returns the form's path for them.
+async fn tick_disks(node: &Node, count: usize) -> String {
+    let alerts = Vec::from_iter((0..count).map(|number| disk(number, number)));
+    post("/api/v2/alerts", json!(alerts)).to(node.address).await;
+
+    let listed = get("/api/v2/alerts").to(node.address).await.json();
+    let tick = |alert: &Value| format!("alert={}&", alert["fingerprint"].as_str().unwrap());
+    format!("/silences/new?{}", String::from_iter(listed.as_array().unwrap().iter().map(tick)))
+}
+
+fn disk(host: usize, mount: usize) -> Value {
+    json!({"labels": {
+        "alertname": "Full", "job": "node", "env": "prod",
+        "instance": format!("db-{host}"), "mountpoint": format!("/{mount}"),
+    }})
+}
+
+#[tokio::test]
+async fn ticked_alerts_mute_no_other_combination_or_the_form_says_so() {
+    let combined = "These 17 alerts: Full (prod), and alerts with other combinations of instance, \
+                    mountpoint<";
+    let open = "These 2 alerts: Full (prod), and alerts with other values of job or other comb";
+
+    for (count, query, label, silences, affected) in [
+        (2, "", "Only these 2 alerts: Full (prod)<", 2, 2),
+        (16, "", "Only these 16 alerts: Full (prod)<", 16, 16),
+        (17, "", combined, 1, 18),
+        (2, "without=job", open, 1, 3),
+    ] {
+        let node = Node::plain().await;
+        let path = tick_disks(&node, count).await + query;
+        post("/api/v2/alerts", json!([disk(0, 1)])).to(node.address).await;
+
+        let page = get(path).to(node.address).await.body;
+        assert!(page.contains(label), "{label}: {page}");
+        assert!(page.contains(&format!("Affected alerts: {affected}<")), "{label}: {page}");
+        assert_eq!(page.matches("amtool silence add").count(), silences, "{label}");
+        node.stop().await;
+    }
 }
 
 #[tokio::test]

@@ -9,14 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
 use tocsin_core::message_id::MessageId;
+use tocsin_core::rights::{Rights, Role};
 use tocsin_core::route::RouteRef;
+use tocsin_core::silence;
 use tocsin_go::regex::quote_meta;
 
+use super::exact::{self, any_of};
 use super::labels::severity_class;
-use tocsin_core::rights::{Rights, Role};
-
 use super::message::to_silence;
 use super::params::{Age, AlertsParams, holds};
+use super::scopes::SILENCES_MAX;
 use super::survey::{Survey, SurveyGroup};
 use super::{link, place};
 use crate::app::{App, Query};
@@ -29,6 +31,8 @@ const VALUES_MAX: usize = 50;
 pub(crate) const LINES_MAX: usize = 20;
 /// Alerts that a link names one by one.
 const LINKED_MAX: usize = 100;
+/// The values of more alerts would make the form and the silences too large.
+const EXACT_MAX: usize = 500;
 
 /// Link to the form for a group of the alerts page, or without a group for all that the page shows.
 pub(crate) fn link(params: &AlertsParams, group: &str) -> String {
@@ -89,6 +93,8 @@ pub(crate) struct ChosenAlerts {
     fingerprints: BTreeSet<Fingerprint>,
     /// What filter and routes say of them; `None` if they were chosen one by one.
     known: Option<Vec<Matcher>>,
+    /// The link stands for a group or a filter, and so also for alerts to come.
+    is_view: bool,
     /// The words that were searched for.
     words: Vec<String>,
     /// How many further alerts the link chose, which the visitor may not silence.
@@ -128,6 +134,7 @@ impl ChosenAlerts {
         let alerts = Vec::from_iter(facts.map(|fact| fact.alert));
         Some(Self {
             known: Some(known),
+            is_view: true,
             words: params.words,
             ..Self::permitted(app, rights, &alerts)
         })
@@ -141,6 +148,7 @@ impl ChosenAlerts {
         Self {
             fingerprints: alerts.iter().map(Labels::fingerprint).collect(),
             known: None,
+            is_view: false,
             words: Vec::new(),
             left_out: count - alerts.len(),
             alerts,
@@ -150,6 +158,11 @@ impl ChosenAlerts {
     /// The matchers of each silence, `alertname` first. Each team gets its own silences. `without`
     /// names labels to leave out.
     pub(crate) fn silences(&self, app: &App, rights: &Rights, without: &[&str]) -> Vec<Matchers> {
+        let is_exact = !self.is_view && without.iter().all(|name| name.is_empty());
+        if is_exact && let Some(silences) = self.exact_silences(rights) {
+            return silences;
+        }
+
         // A silence can keep a word only by the label that holds it. No matcher can search
         // annotations, so an alert that has a word only there gets a silence of its own.
         let mut by_holders = BTreeMap::<_, Vec<_>>::new();
@@ -168,12 +181,31 @@ impl ChosenAlerts {
                 !without.contains(&one.name()) || holders.contains(&Some(one.name()))
             });
             matchers.extend(team.into_iter().map(|(name, value)| Matcher::equal(name, value)));
-            matchers
-                .sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
-            matchers.dedup();
-            Matchers(matchers)
+            ordered(matchers)
         };
         by_holders.into_iter().map(silence).collect()
+    }
+
+    /// Silences for nothing but these alerts; `None` if one form cannot hold them.
+    fn exact_silences(&self, rights: &Rights) -> Option<Vec<Matchers>> {
+        if self.alerts.len() > EXACT_MAX {
+            return None;
+        }
+
+        let mut by_team = BTreeMap::<_, Vec<_>>::new();
+        for alert in &self.alerts {
+            by_team.entry(team(rights, alert)).or_default().push(alert.clone());
+        }
+
+        let names = exact::names(&self.alerts);
+        let mut silences = Vec::new();
+        for alerts in by_team.values() {
+            silences.extend(exact::parts(alerts, &names)?.into_iter().map(ordered));
+        }
+
+        let texts = Vec::from_iter(silences.iter().map(ToString::to_string));
+        let is_affordable = silence::are_affordable(texts.iter().map(String::as_str));
+        (silences.len() <= SILENCES_MAX && is_affordable).then_some(silences)
     }
 
     /// `holders` has the label that holds each word in all these alerts.
@@ -203,6 +235,13 @@ impl ChosenAlerts {
     }
 }
 
+/// Puts `alertname` first.
+fn ordered(mut matchers: Vec<Matcher>) -> Matchers {
+    matchers.sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
+    matchers.dedup();
+    Matchers(matchers)
+}
+
 /// The name of the most telling label whose value contains the word.
 fn holder<'a>(alert: &'a Labels, word: &str) -> Option<&'a str> {
     let relevance = Relevance::of(alert);
@@ -212,8 +251,10 @@ fn holder<'a>(alert: &'a Labels, word: &str) -> Option<&'a str> {
 
 /// Each label of the alerts with all its values, including the empty value if an alert lacks it.
 fn listed(alerts: &[Labels]) -> Vec<Matcher> {
-    let names = BTreeSet::from_iter(alerts.iter().flatten().map(|(name, _)| name));
-    names.into_iter().filter_map(|name| any_of(name, &values(alerts, name))).collect()
+    exact::names(alerts)
+        .into_iter()
+        .filter_map(|name| any_of(name, &values(alerts, name)))
+        .collect()
 }
 
 /// The labels that all alerts share, and what is known about other labels.
@@ -272,18 +313,6 @@ fn narrowed(
 /// The values of a label; empty for alerts without it.
 fn values<'a>(alerts: &'a [Labels], name: &str) -> BTreeSet<&'a str> {
     alerts.iter().map(|alert| alert.get(name)).collect()
-}
-
-fn any_of(name: &str, values: &BTreeSet<&str>) -> Option<Matcher> {
-    match Vec::from_iter(values.iter().copied())[..] {
-        [value] => Some(Matcher::equal(name, value)),
-        ref all => Matcher::new(
-            name,
-            MatchOp::Regex,
-            all.iter().map(|value| quote_meta(value)).collect::<Vec<_>>().join("|"),
-        )
-        .ok(),
-    }
 }
 
 /// The firing alerts that matchers select.

@@ -6,6 +6,7 @@ pub(super) mod banners;
 pub(super) mod chart;
 pub(super) mod command;
 pub(super) mod cover;
+pub(super) mod exact;
 pub(super) mod explanation;
 pub(super) mod frame;
 pub(super) mod group_state;

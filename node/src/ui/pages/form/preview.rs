@@ -17,6 +17,7 @@ use crate::engine::LastFired;
 use crate::message::cut::listed;
 use crate::message::{CRITICAL_RANK_MAX, severity_rank};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage, LINES_MAX};
+use crate::ui::parts::exact::Surplus;
 use crate::ui::parts::labels::severity_class;
 use crate::ui::parts::place;
 use crate::ui::parts::scopes::{Scope, pods_in_words};
@@ -70,7 +71,7 @@ impl Preview {
         preview.left_out = chosen.as_ref().map_or(0, |chosen| chosen.left_out);
 
         let alerts = chosen.as_ref().map_or(&[][..], |chosen| &chosen.alerts);
-        preview.scopes[0].label = own_label(app, alerts, &preview.scopes[0].silences);
+        preview.scopes[0].label = own_label(app, alerts, &preview.scopes[0]);
 
         // A wider scope is meant to cover alerts that were not chosen.
         let chosen = chosen.filter(|_| form.scope == Scope::Own);
@@ -183,8 +184,10 @@ impl ScopePreview {
 }
 
 /// Names the chosen alerts, unless the visitor has changed the matchers of a single one.
-fn own_label(app: &App, chosen: &[Labels], silences: &[Matchers]) -> String {
-    match (chosen, silences) {
+fn own_label(app: &App, chosen: &[Labels], own: &ScopePreview) -> String {
+    let is_covered = |alert: &Labels| own.silences.iter().any(|one| one.matches(alert));
+
+    match (chosen, &own.silences[..]) {
         ([alert], [matchers])
             if alert
                 .iter()
@@ -197,19 +200,42 @@ fn own_label(app: &App, chosen: &[Labels], silences: &[Matchers]) -> String {
             let title = title.or_else(stored).filter(|title| !title.is_empty());
             format!("Only {}", title.as_deref().unwrap_or("this alert"))
         }
-        ([] | [_], _) => "Only these matchers".to_owned(),
-        _ => {
-            let names = BTreeSet::from_iter(chosen.iter().filter_map(|one| one.find("alertname")));
-            let label =
-                format!("Only these {} alerts: {}", chosen.len(), listed(names.into_iter(), 2));
-            let label = label.trim_end_matches([':', ' ']);
-
-            match place::in_words(&chosen.iter().filter_map(place::environment_of).collect()) {
-                environments if environments.is_empty() => label.to_owned(),
-                environments => format!("{label} ({environments})"),
-            }
-        }
+        ([_, _, ..], _) if chosen.iter().all(is_covered) => match others_in_words(chosen, own) {
+            None => format!("Only these {}", chosen_in_words(chosen)),
+            Some(others) => format!("These {}, and alerts with {others}", chosen_in_words(chosen)),
+        },
+        _ => "Only these matchers".to_owned(),
     }
+}
+
+/// Such as `2 alerts: DiskFull (prod)`.
+fn chosen_in_words(chosen: &[Labels]) -> String {
+    let names = BTreeSet::from_iter(chosen.iter().filter_map(|one| one.find("alertname")));
+    let label = format!("{} alerts: {}", chosen.len(), listed(names.into_iter(), 2));
+    let label = label.trim_end_matches([':', ' ']);
+
+    match place::in_words(&chosen.iter().filter_map(place::environment_of).collect()) {
+        environments if environments.is_empty() => label.to_owned(),
+        environments => format!("{label} ({environments})"),
+    }
+}
+
+/// What sets apart the other alerts that the silences cover; `None` if they cover no others.
+fn others_in_words(chosen: &[Labels], own: &ScopePreview) -> Option<String> {
+    const NAMES_MAX: usize = 4;
+
+    let Surplus { open, combined } = Surplus::of(&own.silences, chosen);
+    let kinds = [("other values", open), ("other combinations", combined)].into_iter();
+    let words = Vec::from_iter(
+        kinds
+            .filter(|(_, names)| !names.is_empty())
+            .map(|(kind, names)| format!("{kind} of {}", listed(names.into_iter(), NAMES_MAX))),
+    );
+
+    if words.is_empty() {
+        return (own.recent > chosen.len()).then(|| "the same and further labels".to_owned());
+    }
+    Some(words.join(" or "))
 }
 
 /// `None` if there are no matchers, or if one is invalid.
