@@ -239,7 +239,10 @@ impl Times {
     fn overlaps(&self, old: &Self) -> bool {
         let end_inside = self.ends_at > old.starts_at && self.ends_at < old.ends_at;
         let start_inside = self.starts_at > old.starts_at && self.starts_at < old.ends_at;
-        end_inside || start_inside
+
+        // Grafana 12 resolves with the end as the start, and then repeats that post.
+        let repeats_end = self.starts_at == old.ends_at && self.ends_at == old.ends_at;
+        end_inside || start_inside || repeats_end
     }
 }
 
@@ -456,6 +459,18 @@ mod tests {
         let expired = post(input(Some(1000), Some(1100), ""), None, 1000);
         let told = post(input(Some(1000), Some(1050), ""), Some(&expired), 1110);
         assert_eq!((told.ends_at, told.explicit_end), (at(1100), true));
+    }
+
+    #[test]
+    fn a_repeated_resolution_without_a_duration_keeps_the_start() {
+        let mut alert = post(input(Some(1000), Some(1300), ""), None, 1000);
+        for now in [1100, 1110, 1120] {
+            alert = post(input(Some(1100), Some(1100), ""), Some(&alert), now);
+            assert_eq!((alert.starts_at, alert.ends_at), (at(1000), at(1100)));
+        }
+
+        let anew = post(input(Some(1100), Some(1400), ""), Some(&alert), 1130);
+        assert_eq!(anew.starts_at, at(1100));
     }
 
     #[test]
