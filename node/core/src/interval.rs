@@ -120,6 +120,14 @@ impl TimeInterval {
             && years.is_none()
     }
 
+    /// Whether the time is 23:59 in the interval's location.
+    pub(crate) fn is_last_minute_of_day(&self, at: Timestamp) -> bool {
+        let zone = self.location.clone().unwrap_or(TimeZone::UTC);
+        let local = at.to_zoned_datetime(zone).datetime();
+
+        (local.hour(), local.minute()) == (23, 59)
+    }
+
     /// Whether the moment is inside.
     #[must_use]
     pub fn contains(&self, at: Timestamp) -> bool {

@@ -10,6 +10,7 @@ use crate::interval::NamedInterval;
 use crate::route::Route;
 use crate::time;
 
+const MINUTE: Duration = Duration::from_secs(60);
 /// How far ahead people are told when a route notifies again.
 const OPENS_WITHIN: Duration = Duration::from_secs(8 * 24 * 3600);
 
@@ -119,7 +120,7 @@ pub fn out_of_hours(route: &Route, intervals: &Intervals, tick: Timestamp) -> Op
     (!by.is_empty()).then_some(OutOfHours { why: Suppression::MuteInterval, by })
 }
 
-/// The first moment from `from` to `until` at which no time interval mutes the route. Intervals begin and end with a minute.
+/// The first moment from `from` to `until` at which the end of a mute may bring a flush forward.
 #[must_use]
 pub fn opens_at(
     route: &Route,
@@ -127,11 +128,33 @@ pub fn opens_at(
     from: Timestamp,
     until: Timestamp,
 ) -> Option<Timestamp> {
+    open_moments(route, intervals, from, until).find(|at| !is_midnight_gap(route, intervals, *at))
+}
+
+/// Of `from` and the full minutes up to `until`, those at which no time interval mutes the route.
+fn open_moments(
+    route: &Route,
+    intervals: &Intervals,
+    from: Timestamp,
+    until: Timestamp,
+) -> impl Iterator<Item = Timestamp> {
     let minute = |number: i64| Timestamp::from_second(number.checked_mul(60)?).ok();
     let next = from.as_second().div_euclid(60) + 1;
-    let moments = std::iter::once(from).chain((next..).map_while(minute));
-    let mut moments = moments.take_while(|moment| *moment <= until);
-    moments.find(|moment| out_of_hours(route, intervals, *moment).is_none())
+
+    std::iter::once(from)
+        .chain((next..).map_while(minute))
+        .take_while(move |moment| *moment <= until)
+        .filter(|moment| out_of_hours(route, intervals, *moment).is_none())
+}
+
+/// Whether the route is open only from 23:59 to midnight. Its author has most likely meant `24:00`.
+fn is_midnight_gap(route: &Route, intervals: &Intervals, at: Timestamp) -> bool {
+    let named = route.mute.iter().chain(&route.active).filter_map(|name| intervals.get(name));
+    let is_muted = |at| out_of_hours(route, intervals, at).is_some();
+
+    named.flat_map(|one| &one.intervals).any(|interval| interval.is_last_minute_of_day(at))
+        && is_muted(time::sub(at, MINUTE))
+        && is_muted(time::add(at, MINUTE))
 }
 
 /// The last moment after `from` and until `until` at which a minute ended that muted the route.
@@ -151,13 +174,13 @@ pub fn last_opened(
     let minutes = from.as_second().div_euclid(60)..until.as_second().div_euclid(60);
     let mut starts = minutes.filter_map(|minute| Timestamp::from_second(minute * 60).ok());
     let muted = starts.rfind(|start| out_of_hours(route, intervals, *start).is_some())?;
-    Some(time::add(muted, Duration::from_secs(60)))
+    Some(time::add(muted, MINUTE))
 }
 
-/// As [`opens_at`], for people who ask: within the next eight days.
+/// The first moment within the next eight days at which no time interval mutes the route.
 #[must_use]
 pub fn opens_soon(route: &Route, intervals: &Intervals, now: Timestamp) -> Option<Timestamp> {
-    opens_at(route, intervals, now, time::add(now, OPENS_WITHIN))
+    open_moments(route, intervals, now, time::add(now, OPENS_WITHIN)).next()
 }
 
 #[cfg(test)]
@@ -209,6 +232,34 @@ mod tests {
         assert_eq!(opens("08:50:30", "09:00:00"), Some(at("09:00:00")));
         assert_eq!(opens("08:50:30", "08:59:59"), None);
         assert_eq!(opens("12:00:30", "12:10:00"), Some(at("12:00:30")));
+    }
+
+    #[test]
+    fn only_an_opening_from_23_59_to_local_midnight_brings_no_flush_forward() {
+        let child = RouteSpec { mute: vec!["night".into()], ..RouteSpec::default() };
+        let root =
+            RouteSpec { receiver: Some("x".into()), routes: vec![child], ..RouteSpec::default() };
+        let routes = Routes::new(root).unwrap();
+        let (_, route) = routes.iter().next().unwrap();
+        let at = |time: &str| format!("2026-11-{time}+02:00").parse().unwrap();
+
+        for (ranges, from, expected) in [
+            ([("22:00", "23:59"), ("00:00", "07:00")], "22T23:50", "23T07:00"),
+            ([("22:00", "23:59"), ("00:00", "07:00")], "22T23:59:30", "23T07:00"),
+            ([("22:00", "23:59"), ("00:01", "07:00")], "22T23:50", "22T23:59"),
+            ([("22:00", "23:58"), ("00:00", "07:00")], "22T23:59", "22T23:59"),
+            // This opening is at 23:59 in UTC.
+            ([("00:00", "01:59"), ("02:00", "07:00")], "23T01:50", "23T01:59"),
+        ] {
+            let mut night = hours("night", &ranges);
+            for interval in &mut night.intervals {
+                interval.location = Some(jiff::tz::TimeZone::fixed(jiff::tz::offset(2)));
+            }
+
+            let intervals = Intervals::from_iter([night]);
+            let opens = opens_at(route, &intervals, at(from), at("23T12:00"));
+            assert_eq!(opens, Some(at(expected)), "{ranges:?} from {from}");
+        }
     }
 
     #[test]
