@@ -99,8 +99,8 @@ pub enum SendError {
         uncertain: bool,
         /// The least wait before the next attempt, if the service has asked for one.
         retry_after: Duration,
-        /// Whether a mail server has refused the login.
-        is_login_refused: bool,
+        /// See [`SendError::may_lock_account`].
+        may_lock_account: bool,
     },
     /// No request was made, because of a wait that the service has asked for; holds what is left of it.
     #[error("too many requests: waiting until the service's rate limit ends")]
@@ -155,10 +155,11 @@ impl SendError {
             || self.reason() == FailureReason::AuthError
     }
 
-    /// Whether a mail server has refused the login, so that frequent retries may lock the account.
+    /// Whether a mail server has refused the login or the mail, so that frequent retries may get
+    /// the account locked.
     #[must_use]
     pub fn may_lock_account(&self) -> bool {
-        matches!(self, Self::Unavailable { is_login_refused: true, .. })
+        matches!(self, Self::Unavailable { may_lock_account: true, .. })
     }
 
     /// Whether a message with fewer alerts might succeed. Not so after 401, 403, 429 or 503,
@@ -251,10 +252,10 @@ impl SendError {
         if is_refused { self.with_reason(FailureReason::AuthError) } else { self }
     }
 
-    /// Adds whether a mail server has refused the login.
-    pub(crate) fn of_login_if(mut self, is_refused: bool) -> Self {
-        if let Self::Unavailable { is_login_refused, .. } = &mut self {
-            *is_login_refused = is_refused;
+    /// Adds whether a mail server has refused the login or the mail.
+    pub(crate) fn risking_account_if(mut self, is_refused: bool) -> Self {
+        if let Self::Unavailable { may_lock_account, .. } = &mut self {
+            *may_lock_account = is_refused;
         }
         self
     }
@@ -324,7 +325,7 @@ impl SendError {
             unreachable: None,
             uncertain: false,
             retry_after: Duration::ZERO,
-            is_login_refused: false,
+            may_lock_account: false,
         }
     }
 

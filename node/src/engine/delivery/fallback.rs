@@ -192,6 +192,21 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
     shared.tables.ledgers.announce(Arc::clone(&batch.key));
 }
 
+/// The time until an integration has failed for `--notify.fallback-after`, if that is still ahead.
+///
+/// While other groups get through, only a failure after this deadline starts the fallback. A
+/// delivery without probes must therefore not back off beyond the deadline.
+pub(super) fn time_to_deadline(flush: &Flush, integration: &ActiveIntegration) -> Duration {
+    let shared = &flush.shared;
+    let streak = flush.ledger(integration).ledger.streak;
+
+    streak
+        .map(|streak| time::add(streak.since, shared.options.notify_fallback_after))
+        .map(|deadline| time::since(deadline, shared.clock.now()))
+        .filter(|left| !left.is_zero())
+        .unwrap_or(Duration::MAX)
+}
+
 fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak) -> Timestamp {
     let shared = &flush.shared;
     let view = shared.cluster.view();

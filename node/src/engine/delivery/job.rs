@@ -14,7 +14,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
 use super::claim::turns;
-use super::fallback::{Stall, Watch, has_fallback, record_stall};
+use super::fallback::{Stall, Watch, has_fallback, record_stall, time_to_deadline};
 use super::lane::Slot;
 use super::order::Class;
 use super::overdue::{OVERDUE_MIN, ResponseTimes};
@@ -207,7 +207,11 @@ impl Job {
             Err(error) if error.retry() => {
                 // After a hung request, the whole backoff is left to the peers.
                 let elapsed = if has_hung { Duration::ZERO } else { duration };
-                let backoff = self.tally.retries.pause(elapsed, random_unit());
+                let mut backoff = self.tally.retries.pause(elapsed, random_unit());
+                if error.may_lock_account() {
+                    backoff = backoff.min(time_to_deadline(&self.flush, self.integration()));
+                }
+
                 let destination = self.tally.series.as_ref().and_then(|one| one.destination());
                 let lane = self.lane();
 

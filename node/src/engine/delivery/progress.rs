@@ -80,7 +80,7 @@ pub(super) struct Progress {
     limited_destination: Option<u64>,
     /// Covers the messages that may have failed for their content since the last success.
     failed: Option<Shape>,
-    /// The end of the backoff after a refused login. Only a flush shortens this wait.
+    /// The end of the backoff after a refused login or mail. Only a flush shortens this wait.
     next_login: Option<Instant>,
     /// How often in a row the claim was refused.
     refused_claims: u8,
@@ -233,7 +233,7 @@ impl Progress {
             return Next::Review;
         }
 
-        // The probes of a downtime would try the password far more often than the backoff does.
+        // The probes of a downtime would log in far more often than the backoff does.
         if error.may_lock_account() {
             return Next::Wait(*self.next_login.insert(now + backoff));
         }

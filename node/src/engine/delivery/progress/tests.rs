@@ -103,7 +103,7 @@ fn a_release_that_crosses_a_refused_claim_shortens_the_wait() {
 #[test]
 fn a_refused_login_waits_for_its_backoff_or_a_flush_and_gets_no_probes() {
     let (mut progress, now) = start();
-    let error = SendError::unavailable("535", FailureReason::AuthError).of_login_if(true);
+    let error = SendError::unavailable("535", FailureReason::AuthError).risking_account_if(true);
     let until = now + seconds(2);
 
     assert_eq!(retry(&mut progress, &error, LIVE, now), Next::Wait(until));

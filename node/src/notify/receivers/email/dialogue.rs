@@ -66,6 +66,11 @@ impl SmtpReply {
             || (self.code == 454 && self.mentions(&["too many login attempts"]))
     }
 
+    /// Whether this reply to MAIL, RCPT or DATA refuses the mail itself, and for good.
+    pub(super) fn is_rejection(&self) -> bool {
+        self.code >= 500 && !self.is_connection_limit() && !self.is_recipient_limit()
+    }
+
     /// Whether the server takes no more recipients for this mail. Source: RFC 3463, X.5.3.
     pub(super) fn is_recipient_limit(&self) -> bool {
         self.mentions(&[" 4.5.3 ", " 5.5.3 ", "too many recipients"])

@@ -359,7 +359,8 @@ impl Notify for Sender {
         if !delivery.delivered {
             let first = delivery.postponed.first().or(delivery.refused.first());
             let what = first.map(|(to, reply)| format!("send RCPT command: {to}: {reply}"));
-            return Err(SendError::unavailable(what.unwrap_or_default(), FailureReason::Other));
+            let error = SendError::unavailable(what.unwrap_or_default(), FailureReason::Other);
+            return Err(error.risking_account_if(delivery.has_rejection));
         }
         let group_key = call.context.group_key.to_string();
         for (address, reply) in &delivery.postponed {
@@ -640,6 +641,26 @@ pub(super) mod tests {
             let error = send(&notifier, &firing()).await.unwrap_err();
             assert!(error.retry() && error.is_refusal() && error.may_lock_account(), "{error:?}");
             assert!(!crate::client::report(&error).contains("wrong"), "{error:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_rejected_mail_may_lock_the_account_but_a_limit_does_not() {
+        for (argument, expected) in [
+            ("--auth=PLAIN", true),
+            ("--refuse=ops@example.org=550 no such user", true),
+            ("--refuse=ops@example.org=450 greylisted", false),
+            ("--refuse=ops@example.org=550 5.5.3 too many recipients", false),
+            ("--refuse-data=550 spam", true),
+            ("--refuse-data=451 try later", false),
+            ("--refuse-data=554 too many connections", false),
+        ] {
+            let server = Smtp::start(&[argument]);
+            let error = send(&server.notifier(PLAIN), &firing()).await.unwrap_err();
+
+            assert!(error.retry(), "{argument}: {error:?}");
+            assert_eq!(error.may_lock_account(), expected, "{argument}: {error:?}");
+            assert_eq!(error.is_refusal(), argument == "--auth=PLAIN", "{argument}: {error:?}");
         }
     }
 

@@ -88,6 +88,8 @@ pub(crate) struct MailDelivery {
     pub(super) refused: Vec<(Address, String)>,
     /// Refused with 4xx: temporarily.
     pub(super) postponed: Vec<(Address, String)>,
+    /// Whether a reply to a recipient was a [rejection](SmtpReply::is_rejection).
+    pub(super) has_rejection: bool,
 }
 
 impl MailDelivery {
@@ -242,10 +244,15 @@ impl MailServer<'_> {
         if let Some(login) = &self.login {
             self.authenticate(dialogue, login).await.map_err(|error| {
                 let is_refused = refusal(&error).is_some_and(|reply| reply.may_lock_account());
-                error.of_login_if(is_refused)
+                error.risking_account_if(is_refused)
             })?;
         }
-        let mut delivery = self.transaction(dialogue, from, to, mail).await?;
+
+        let mut delivery = self.transaction(dialogue, from, to, mail).await.map_err(|error| {
+            let is_rejected = refusal(&error).is_some_and(SmtpReply::is_rejection);
+            error.risking_account_if(is_rejected)
+        })?;
+
         let mut goes_on = delivery.delivered;
         while goes_on && !delivery.postponed.is_empty() {
             match self.transaction(dialogue, from, &delivery.waiting(), mail).await {
@@ -353,6 +360,8 @@ async fn add_recipients(
 
         let reply =
             step(what, STEP_TIMEOUT, dialogue.say(&format!("RCPT TO:<{recipient}>"))).await?;
+        delivery.has_rejection |= reply.is_rejection();
+
         let with_reply = |address: &Address| (address.clone(), reply.to_string());
         match reply.code {
             250..=259 => has_accepted = true,
