@@ -155,6 +155,11 @@ impl SendError {
             || self.reason() == FailureReason::AuthError
     }
 
+    /// Whether the service asks for a pause. A spent quota has the same reason, but is a refusal.
+    pub(crate) fn is_rate_limit(&self) -> bool {
+        self.reason() == FailureReason::RateLimited && !self.is_refusal()
+    }
+
     /// Whether a mail server has refused the login or the mail, so that frequent retries may get
     /// the account locked.
     #[must_use]

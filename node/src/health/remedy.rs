@@ -14,6 +14,7 @@ const SMTP_LOGIN: &str =
 const JIRA_SEARCH: &str = "Jira Cloud has removed this search. Set `api_type: cloud`.";
 const RATE_LIMIT: &str =
     "Send fewer messages: use fewer labels in `group_by`, or a longer `group_interval`.";
+const QUOTA: &str = "Buy more messages from Pushover, or wait for the next month's quota.";
 const TOO_LARGE: &str = "The message is too large for the service. Set a webhook's `max_alerts`, \
     shorten the template, or add labels to `group_by` for smaller groups.";
 const SERVICE: &str = "Check the service behind the receiver. A slow one needs a longer `timeout`.";
@@ -82,6 +83,7 @@ pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
     let remedy = match status {
         Some(400) if error.starts_with("oauth2") || error.contains("invalid routing key") => LOGIN,
         Some(410) if error.contains("/search/jql") => JIRA_SEARCH,
+        Some(429) if error.starts_with("pushover's quota") => QUOTA,
         Some(status) => by_status(status),
         None => by_text(&error),
     };
@@ -183,6 +185,7 @@ mod tests {
             ("LOGIN auth: 535 SmtpClientAuthentication is disabled", "Authenticated SMTP"),
             ("PLAIN auth: 454 Too many login attempts", "`smtp_auth_password`"),
             ("unexpected status code 400: Invalid routing key", "key or token"),
+            ("Pushover's quota is spent: unexpected status code 429", "next month"),
             ("unexpected status code 413", "`max_alerts`"),
             ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),

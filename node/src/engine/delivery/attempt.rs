@@ -128,7 +128,7 @@ impl AttemptReport {
     /// Whether a request has got past the service's rate limit.
     pub(super) fn has_had_turn(&self) -> bool {
         let AttemptOutcome::Made(Request { result, .. }) = &self.outcome else { return false };
-        !result.as_ref().is_err_and(|error| error.reason() == FailureReason::RateLimited)
+        !result.as_ref().is_err_and(SendError::is_rate_limit)
     }
 
     pub(super) fn is_success(&self) -> bool {

@@ -260,15 +260,14 @@ impl AttemptTask {
             return;
         }
 
-        let is_rate_limited = error.reason() == FailureReason::RateLimited;
         let failure = Streak {
             moment: attempt.moment,
             until: shared.clock.now(),
             since: attempt.at,
             firing: ledger.still_pending(&attempt.pending, attempt.moment),
             nodes: [shared.cluster.name().to_owned()].into(),
-            is_refused: error.is_refusal() && !is_rate_limited,
-            is_rate_limited,
+            is_refused: error.is_refusal(),
+            is_rate_limited: error.is_rate_limit(),
             cause: error.summary(),
         };
 

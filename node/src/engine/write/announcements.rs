@@ -16,7 +16,7 @@ use tocsin_service::clock::local_zone;
 use tocsin_service::host;
 use tracing::warn;
 
-use crate::client::{FailureReason, SendError, report};
+use crate::client::{SendError, report};
 use crate::config::preview::ALERTS_MAX;
 use crate::engine::active::ActiveConfig;
 use crate::engine::active::integration::ActiveIntegration;
@@ -268,7 +268,7 @@ impl Line {
             let wait = match notifier.send_line(&self.context, &self.batch, &text).await {
                 Ok(()) => return Ok(()),
                 Err(SendError::Waiting(wait)) => wait,
-                Err(error) if error.reason() == FailureReason::RateLimited => error.retry_after(),
+                Err(error) if error.is_rate_limit() => error.retry_after(),
                 Err(error) => return Err(report(&error)),
             };
             tokio::time::sleep(wait.max(RETRY_MIN)).await;

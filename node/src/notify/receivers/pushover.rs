@@ -133,7 +133,6 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let mut url = self.url.clone();
         let parameters = self.parameters(&call).await?;
-        call.check_wait(&self.client, (URL, parameters.get("token")))?;
         url.query_pairs_mut().extend_pairs(parameters);
         let request = match url.query().filter(|query| QUERY_MAX_BYTES < query.len()) {
             Some(form) => Request::with_body(
@@ -145,6 +144,13 @@ impl Notify for Sender {
             None => Request::with_body(Method::POST, url, "text/plain", Vec::new()),
         };
         let answer = call.send(&self.client, request).await?;
+
+        // The quota lasts for a month, and Pushover blocks addresses that repeat a 4xx request.
+        if answer.status == 429 {
+            let what = format!("Pushover's quota is spent: {}", answer.failure(""));
+            return Err(SendError::refused(what, FailureReason::RateLimited).with_status(Some(429)));
+        }
+
         let reply = json::read::<Value>(&answer.body).unwrap_or_default();
         let is_login_refused = reply["token"] == "invalid" || reply["user"] == "invalid";
         answer.check().map_err(|error| error.of_credentials_if(is_login_refused))?;

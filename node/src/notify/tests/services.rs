@@ -77,12 +77,24 @@ async fn every_service_names_refused_credentials() {
 }
 
 #[tokio::test]
+async fn a_spent_quota_at_pushover_is_a_refusal_that_quotes_the_service() {
+    let sample = samples().find(|sample| sample.name == "pushover").unwrap();
+    let reply = Reply::json(429, r#"{"status":0,"errors":["no messages left"]}"#);
+    let service = sample.service(vec![reply], false).await;
+
+    let error = send(&service.notifier, &firing()).await.unwrap_err();
+    assert!(error.is_refusal() && !error.retry() && !error.is_rate_limit(), "{error:?}");
+    assert!(!error.may_depend_on_content(), "{error:?}");
+    assert!(error.to_string().contains("no messages left"), "{error:?}");
+}
+
+#[tokio::test]
 async fn the_next_group_waits_for_a_busy_service_and_not_for_one_that_is_gone() {
     for sample in samples() {
         let (name, documented) = (sample.name, documented(sample.name));
         // A proxy may name a time where the service does not.
         let busy = documented.busy.with_header("Retry-After", "600");
-        for (reply, waits) in [(busy, true), (documented.gone, false)] {
+        for (reply, waits) in [(busy, name != "pushover"), (documented.gone, false)] {
             let service = sample.service(sample.but_last(|_| reply.clone()), false).await;
             let error = send(&service.notifier, &firing()).await.unwrap_err();
             let seconds = match name {
