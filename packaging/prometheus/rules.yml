@@ -257,10 +257,11 @@ groups:
       - alert: TocsinCertificateExpires
         expr: >-
           tocsin_certificate_expiry_timestamp_seconds{job=~"tocsin|tocsin-lb"} - time() < 14 * 86400
+          unless tocsin_certificate_warning_timestamp_seconds{job=~"tocsin|tocsin-lb"} > time()
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: A certificate expires within two weeks.
+          summary: A certificate expires soon.
           description: '{{ $labels.file }} on {{ $labels.instance }}: {{ $value | humanizeDuration }} left.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsincertificateexpires

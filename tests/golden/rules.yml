@@ -50,3 +50,22 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="TocsinTooManyAlerts",alertstate="firing"})
         eval_time: 1m
         exp_samples: [{labels: '{instance="a"}', value: 1}, {labels: '{instance="d"}', value: 1}]
+  # Certificates with five days left: a short-lived one, a long-lived one, and one of an older node.
+  - interval: 1m
+    input_series:
+      - series: 'tocsin_certificate_expiry_timestamp_seconds{job="tocsin",instance="short"}'
+        values: 432000x70
+      - series: 'tocsin_certificate_warning_timestamp_seconds{job="tocsin",instance="short"}'
+        values: 288000x70
+      - series: 'tocsin_certificate_expiry_timestamp_seconds{job="tocsin",instance="long"}'
+        values: 432000x70
+      - series: 'tocsin_certificate_warning_timestamp_seconds{job="tocsin",instance="long"}'
+        values: -777600x70
+      - series: 'tocsin_certificate_expiry_timestamp_seconds{job="tocsin",instance="older"}'
+        values: 432000x70
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="TocsinCertificateExpires",alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{instance="long"}', value: 1}
+          - {labels: '{instance="older"}', value: 1}

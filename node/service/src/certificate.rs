@@ -2,15 +2,27 @@
 
 use std::net::IpAddr;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use rustls::server::ParsedCertificate;
 use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_NIST_EC_P521, OID_SIG_ED25519};
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
-/// Name of the metric; its label is `file`, its value seconds since 1970.
-pub const EXPIRY_METRIC: &str = "tocsin_certificate_expiry_timestamp_seconds";
+/// The longest notice of an expiry. The rule `TocsinCertificateExpires` has the same period.
+const NOTICE_MAX: SignedDuration = SignedDuration::from_hours(14 * 24);
+
+/// The name and help of the metric for each of [`Expiry::times`]. Their label is `file`.
+pub const METRICS: [(&str, &str); 2] = [
+    (
+        "tocsin_certificate_expiry_timestamp_seconds",
+        "When a certificate in use expires, in seconds since 1970.",
+    ),
+    (
+        "tocsin_certificate_warning_timestamp_seconds",
+        "From when a certificate in use counts as expiring, in seconds since 1970.",
+    ),
+];
 
 /// When a loaded certificate expires.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,14 +31,28 @@ pub struct Expiry {
     pub file: String,
     /// The end of its validity.
     pub at: Timestamp,
+    /// The start of its last 14 days or of the last quarter of its life, whichever is later.
+    pub warning_at: Timestamp,
 }
 
 impl Expiry {
     /// The earliest expiry in a chain.
     #[must_use]
     pub fn of(file: &str, chain: &[CertificateDer<'_>]) -> Option<Self> {
-        let at = chain.iter().filter_map(|certificate| Some(validity(certificate)?.1)).min()?;
-        Some(Self { file: file.to_owned(), at })
+        let periods = chain.iter().filter_map(|certificate| validity(certificate));
+        periods.map(|(begin, end)| Self::of_period(file, begin, end)).min()
+    }
+
+    pub(crate) fn of_period(file: &str, begin: Timestamp, end: Timestamp) -> Self {
+        let notice = (end.duration_since(begin) / 4).clamp(SignedDuration::ZERO, NOTICE_MAX);
+
+        Self { file: file.to_owned(), at: end, warning_at: end.checked_sub(notice).unwrap_or(end) }
+    }
+
+    /// The values of the [`METRICS`].
+    #[must_use]
+    pub fn times(&self) -> [Timestamp; 2] {
+        [self.at, self.warning_at]
     }
 
     /// Sorts by file and keeps the earliest expiry of each.

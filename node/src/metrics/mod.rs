@@ -52,7 +52,7 @@ pub(crate) struct Metrics {
     engine: EngineMetrics,
     cluster: ClusterMetrics,
     process: ProcessMetrics,
-    certificates: Arc<Family<Gauge>>,
+    certificates: [Arc<Family<Gauge>>; certificate::METRICS.len()],
 }
 
 /// The histogram of a handler, a method and a status.
@@ -134,11 +134,8 @@ impl Metrics {
             engine: EngineMetrics::new(&registry, options),
             cluster: ClusterMetrics::new(&registry, options),
             process: ProcessMetrics::new(&registry),
-            certificates: registry.gauges(
-                certificate::EXPIRY_METRIC,
-                "When a certificate in use expires, in seconds since 1970.",
-                &["file"],
-            ),
+            certificates: certificate::METRICS
+                .map(|(name, help)| registry.gauges(name, help, &["file"])),
             registry,
         }
     }
@@ -229,9 +226,11 @@ impl Metrics {
     }
 
     fn show_certificates(&self, expiries: &[Expiry]) {
-        self.certificates.clear();
-        for Expiry { file, at } in expiries {
-            self.certificates.with(&[file]).set(at.as_duration().as_secs_f64());
+        for (index, family) in self.certificates.iter().enumerate() {
+            family.clear();
+            for expiry in expiries {
+                family.with(&[&expiry.file]).set(expiry.times()[index].as_duration().as_secs_f64());
+            }
         }
     }
 }

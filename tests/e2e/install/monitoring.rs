@@ -12,6 +12,7 @@ use crate::harness::{eventually, free_port, http};
 use tocsin_testkit::Process;
 
 const EXPIRY: &str = "tocsin_certificate_expiry_timestamp_seconds";
+const WARNING: &str = "tocsin_certificate_warning_timestamp_seconds";
 
 fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -62,7 +63,7 @@ fn every_metric_that_is_watched_exists() {
         );
     }
     // Only with TLS; below.
-    there.insert(EXPIRY.to_owned());
+    there.extend([EXPIRY, WARNING].map(str::to_owned));
     for file in
         ["prometheus/rules.yml", "grafana/tocsin-nodes.json", "grafana/tocsin-balancer.json"]
     {
@@ -153,13 +154,16 @@ fn end_of_certificates_is_a_metric() {
             .arg(format!("--backend=127.0.0.1:{}", node.port))
             .arg(format!("--stats.listen-address=127.0.0.1:{stats}")),
     );
-    for port in [node.port, stats] {
+
+    let end = 2_208_988_800.0;
+    let metrics = |port| [(port, EXPIRY, end), (port, WARNING, end - 14.0 * 86_400.0)];
+    for (port, metric, expected) in [node.port, stats].into_iter().flat_map(metrics) {
         let line = eventually("the metric is there", Duration::from_secs(60), || {
             let text = http::get(port, "/metrics").ok()?.body;
-            text.lines().find(|line| line.starts_with(EXPIRY)).map(str::to_owned)
+            text.lines().find(|line| line.starts_with(metric)).map(str::to_owned)
         });
         let value: f64 = line.split(' ').next_back().expect("a value").parse().expect("a number");
-        assert!((value - 2_208_988_800.0).abs() < 0.5 && line.contains("c.pem\"}"), "{line}");
+        assert!((value - expected).abs() < 0.5 && line.contains("c.pem\"}"), "{line}");
     }
 }
 

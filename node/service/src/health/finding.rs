@@ -3,13 +3,11 @@
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::certificate::Expiry;
 
-/// The same period as in the alerting rule `TocsinCertificateExpires`.
-const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(14 * 24);
 /// Causes quote errors, which may be of any length.
 const CAUSE_MAX_CHARS: usize = 1200;
 
@@ -169,10 +167,10 @@ impl Finding {
     /// The finding about a certificate that `user` has loaded, if it expires soon.
     #[must_use]
     pub fn of_certificate(user: &str, expiry: &Expiry, now: Timestamp) -> Option<Self> {
-        let Expiry { file, at: end } = expiry;
+        let Expiry { file, at: end, warning_at } = expiry;
         let state = if *end <= now { "has expired" } else { "expires soon" };
 
-        (end.duration_since(now) < EXPIRY_NOTICE).then(|| {
+        (now > *warning_at).then(|| {
             Self::new(
                 Code::CertificateExpiring,
                 file,
@@ -287,11 +285,20 @@ mod tests {
     #[test]
     fn a_certificate_is_reported_in_its_last_two_weeks_and_afterwards() {
         let day = |day: i64| Timestamp::from_second(day * 86_400).unwrap();
-        let expiry = Expiry { file: "a.pem".into(), at: day(20) };
+        let expiry = Expiry::of_period("a.pem", day(-70), day(20));
         let on = |today| Finding::of_certificate("n1", &expiry, day(today));
 
         assert_eq!(on(6), None);
         assert!(on(7).unwrap().summary.ends_with("expires soon."));
         assert!(on(20).unwrap().summary.ends_with("has expired."));
+    }
+
+    #[test]
+    fn a_short_lived_certificate_is_reported_in_the_last_quarter_of_its_life() {
+        let hour = |hour: i64| Timestamp::from_second(hour * 3_600).unwrap();
+        let expiry = Expiry::of_period("a.pem", hour(0), hour(160));
+        let is_reported = |now| Finding::of_certificate("n1", &expiry, hour(now)).is_some();
+
+        assert_eq!([1, 120, 121, 161].map(is_reported), [false, false, true, true]);
     }
 }

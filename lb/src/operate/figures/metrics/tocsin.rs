@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use tocsin_service::certificate::{EXPIRY_METRIC, Expiry};
+use tocsin_service::certificate::{self, Expiry};
 use tocsin_service::health;
 use tocsin_service::trust::RefusedHandshakes;
 
@@ -132,14 +132,17 @@ fn counters(out: &mut String, backends: &[Arc<Backend>]) {
 }
 
 fn certificates(out: &mut String, expiries: &[Expiry]) {
-    if !expiries.is_empty() {
-        let help = "When a certificate in use expires, in seconds since 1970.";
-        family(out, EXPIRY_METRIC, "gauge", help);
+    if expiries.is_empty() {
+        return;
     }
 
-    for Expiry { file, at } in expiries {
-        let _ =
-            writeln!(out, "{EXPIRY_METRIC}{{file=\"{}\"}} {}", escape_label(file), at.as_second());
+    for (index, (name, help)) in certificate::METRICS.into_iter().enumerate() {
+        family(out, name, "gauge", help);
+        for expiry in expiries {
+            let file = escape_label(&expiry.file);
+            let _ =
+                writeln!(out, "{name}{{file=\"{file}\"}} {}", expiry.times()[index].as_second());
+        }
     }
 }
 
