@@ -63,6 +63,14 @@ pub enum LbError {
         /// The addresses of its servers, as configured.
         names: String,
     },
+    /// A reload would replace a usable client certificate with one that servers refuse.
+    #[error("server {server}: {problem}; {}", WrongUsage::HINT)]
+    ClientCertificate {
+        /// The server's name.
+        server: String,
+        /// What is wrong with the new certificate.
+        problem: WrongUsage,
+    },
     /// Unknown user or group.
     #[error(
         "the user or group {name:?} does not exist; create it, or correct global.user or \
@@ -136,4 +144,14 @@ pub enum TlsError {
          in the certificate"
     )]
     Name(String),
+}
+
+/// The file of a client certificate whose extended key usage lacks `clientAuth`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+#[error("the client certificate {} lacks the extended key usage clientAuth", .0.display())]
+pub struct WrongUsage(pub(crate) PathBuf);
+
+impl WrongUsage {
+    pub(crate) const HINT: &str =
+        "use a certificate with clientAuth, or none if the server asks for none";
 }

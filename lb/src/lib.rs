@@ -44,7 +44,7 @@ use process::{daemon, run, running};
 use sockets::inherit::Inherited;
 
 pub use config::{Action, Config, Flags};
-pub use error::{LbError, TlsError};
+pub use error::{LbError, TlsError, WrongUsage};
 pub use sockets::listen::Listeners;
 
 /// Binds, serves until SIGTERM or SIGINT, drains and returns.

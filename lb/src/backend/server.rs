@@ -258,6 +258,11 @@ impl Server {
         }
     }
 
+    /// See [`TlsClient::wrong_usage`].
+    pub(crate) fn wrong_usage(&self) -> Option<crate::error::WrongUsage> {
+        self.tls.load().as_ref()?.wrong_usage.clone()
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.options.name
     }

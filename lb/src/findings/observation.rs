@@ -11,6 +11,7 @@ use tocsin_service::health::refusals::RefusalStreak;
 use crate::backend::node::{NodeReport, NodeStatus};
 use crate::backend::{Backend, Server, ServerSnapshot};
 use crate::config::{AdminMode, BindOptions};
+use crate::error::WrongUsage;
 use crate::state::Balancer;
 use crate::state::proxies::Topology;
 
@@ -46,6 +47,7 @@ pub(crate) struct ObservedServer {
     pub(super) state: ServerSnapshot,
     pub(super) is_resolved: bool,
     pub(super) check_path: String,
+    pub(super) wrong_usage: Option<WrongUsage>,
     pub(super) status: Option<NodeStatus>,
     pub(super) has_steady_members: bool,
     pub(super) report: NodeReport,
@@ -129,6 +131,7 @@ impl ObservedServer {
             node_name: member.map_or_else(|| server.name().to_owned(), |node| node.display_name),
             is_resolved: server.target().address.is_some(),
             check_path: server.check_path().to_owned(),
+            wrong_usage: server.wrong_usage(),
             status: server.node().filter(|_| state.last_check() == Some(true)),
             has_steady_members: server.has_steady_members(),
             report: match server.report() {

@@ -79,6 +79,16 @@ fn failed_check(server: &ObservedServer) -> Finding {
         false => format!("Node {node_name} (server {name}) {problem}."),
     };
     let cause = format!("The last check of {check_path} returned {}.", last_check(server));
+
+    // With TLS 1.3, the refusal of a client certificate arrives in place of the response.
+    let may_be_refused =
+        matches!(state.result.status, CheckStatus::L6Response | CheckStatus::L7Response);
+    if let Some(problem) = server.wrong_usage.as_ref().filter(|_| may_be_refused) {
+        let cause = format!("{cause} At the balancer, {problem}.");
+        let remedy = "Give the balancer a client certificate with `clientAuth`, and reload it.";
+        return Finding::new(code, name, &summary, &cause, remedy);
+    }
+
     Finding::new(code, name, &summary, &cause, remedy(server, code))
 }
 

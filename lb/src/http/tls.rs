@@ -19,7 +19,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::config::{ClientVerify, TlsBind, TlsServer};
-use crate::error::TlsError;
+use crate::error::{TlsError, WrongUsage};
 
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(tocsin_service::trust::crypto_provider())
@@ -190,6 +190,8 @@ pub(crate) struct TlsClient {
     pub name: ServerName<'static>,
     /// The expiry of the balancer's client certificate.
     pub expiry: Option<Expiry>,
+    /// Set if servers that verify the client certificate must refuse it.
+    pub wrong_usage: Option<WrongUsage>,
 }
 
 impl std::fmt::Debug for TlsClient {
@@ -220,13 +222,16 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(servers));
     let mut expiry = None;
+    let mut wrong_usage = None;
     let config = match (&options.certificate, &options.key) {
         (Some(certificate), Some(path)) => {
             let own = Pem::read(certificate)?.with_key(&Pem::read(path)?)?;
             expiry = Expiry::of(&certificate.to_string_lossy(), &own.cert);
+            wrong_usage = certificate::lacks_client_auth(own.end_entity_cert()?)
+                .then(|| WrongUsage(certificate.clone()));
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
         }
         _ => builder.with_no_client_auth(),
     };
-    Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name, expiry })
+    Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name, expiry, wrong_usage })
 }

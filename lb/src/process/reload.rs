@@ -72,6 +72,8 @@ async fn load_and_swap(
     let mut prepared =
         Job::new(subject, DEADLINE, move || prepare(&balancer, &flags)).run().await??;
 
+    check_client_certificates(&lb.topology.load(), &prepared.topology)?;
+
     let earlier = EarlierServers::of(&lb.topology.load().backends);
     let resolved = earlier.resolve(&prepared.topology.backends).await?;
 
@@ -110,6 +112,25 @@ fn prepare(lb: &Balancer, flags: &Flags) -> Result<Prepared, LbError> {
         token: Token::read_again(config.stats.as_ref())?,
         topology: Topology::new(config, lb.threads.count),
     })
+}
+
+/// Refuses to replace a usable client certificate with one that servers must refuse, whether the
+/// file has new contents or the server has a new file.
+fn check_client_certificates(old: &Topology, fresh: &Topology) -> Result<(), LbError> {
+    let servers = old.backends.iter().flat_map(|backend| &backend.servers);
+    let usable = servers.filter(|server| server.wrong_usage().is_none()).filter_map(|server| {
+        Some((&server.options.address, server.options.tls.as_ref()?.certificate.as_ref()?))
+    });
+
+    for server in fresh.backends.iter().flat_map(|backend| &backend.servers) {
+        let Some(problem) = server.wrong_usage() else { continue };
+
+        let mut usable = usable.clone();
+        if usable.any(|(address, file)| *address == server.options.address || *file == problem.0) {
+            return Err(LbError::ClientCertificate { server: server.name().to_owned(), problem });
+        }
+    }
+    Ok(())
 }
 
 /// Replaces the proxies at once.

@@ -1,9 +1,11 @@
 //! What a start and a reload have in common: the configuration is read and tried as a whole before anything changes.
 
+use std::collections::BTreeSet;
+
 use tocsin_service::secret::shown_path;
 
 use crate::config::{self, Config, Flags};
-use crate::error::LbError;
+use crate::error::{LbError, WrongUsage};
 use crate::http::tls;
 use crate::http::users::Users;
 use crate::http::viewer;
@@ -19,12 +21,20 @@ fn check_files(config: &Config) -> Result<(), LbError> {
         let tried = tls::listener(options, false);
         tried.map_err(|source| LbError::Tls { place: place.to_owned(), source })?;
     }
+
+    let mut wrong_usages = BTreeSet::new();
     for server in config.backends.iter().flat_map(|b| &b.servers) {
         if let Some(options) = &server.tls {
             let tried = tls::client(options, &server.address);
-            tried.map_err(|source| LbError::Tls { place: server.name.clone(), source })?;
+            let client =
+                tried.map_err(|source| LbError::Tls { place: server.name.clone(), source })?;
+            wrong_usages.extend(client.wrong_usage);
         }
     }
+    for problem in wrong_usages {
+        tracing::warn!(%problem, hint = WrongUsage::HINT, "servers may refuse the balancer");
+    }
+
     let fronts = config.frontends.iter().filter_map(|f| f.basic_auth.as_ref());
     for users in fronts.chain(config.stats.as_ref().and_then(|s| s.users.as_ref())) {
         Users::load(users)?;

@@ -79,6 +79,15 @@ pub fn is_v1(certificate: &[u8]) -> bool {
         .is_some_and(|parsed| parsed.version() == X509Version::V1 && parsed.extensions().is_empty())
 }
 
+/// Whether the certificate has an extended key usage, and `clientAuth` is not part of it.
+#[must_use]
+pub fn lacks_client_auth(certificate: &[u8]) -> bool {
+    let parsed = parse(certificate);
+    let usage = parsed.as_ref().and_then(|parsed| parsed.extended_key_usage().ok()?);
+
+    usage.is_some_and(|usage| !usage.value.client_auth)
+}
+
 /// Begin and end of a certificate's validity.
 pub(crate) fn validity(certificate: &[u8]) -> Option<(Timestamp, Timestamp)> {
     let parsed = parse(certificate)?;

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
-use tocsin_testkit::Alertmanager;
+use tocsin_testkit::{Alertmanager, Issued};
 
 use super::site::{ADMIN_TOKEN, Site, is_healthy, shows, url};
 use crate::harness::http;
@@ -84,4 +84,50 @@ fn a_server_without_a_report_is_not_healthy() {
     site.restart_balancer(1, "", "");
     site.finds(site.frontend, "status_unknown", "older release");
     site.finds(site.stats, "status_unknown", "older release");
+}
+
+#[test]
+fn a_client_certificate_only_for_servers_fails_a_reload_and_is_named_after_a_start() {
+    use rcgen::ExtendedKeyUsagePurpose::ServerAuth;
+    const PROBLEM: &str = "lb.crt lacks the extended key usage clientAuth";
+
+    let mut site = Site::new(1);
+    let ca = Issued::ca("ca", |_| {});
+    let issue = |site: &Site, name: &str, usages| {
+        let issued = ca.sign("127.0.0.1", |params| params.extended_key_usages = usages);
+        site.write(&format!("{name}.key"), &issued.key.serialize_pem());
+        site.write(&format!("{name}.crt"), &issued.pem());
+    };
+
+    issue(&site, "node", vec![ServerAuth]);
+    issue(&site, "lb", Vec::new());
+    site.write("ca.crt", &ca.pem());
+    site.write(
+        "web.yml",
+        "tls_server_config: {cert_file: node.crt, key_file: node.key, client_ca_file: ca.crt, \
+         client_auth_type: RequireAndVerifyClientCert}",
+    );
+    let config = format!(
+        "frontends: [{{bind: ['127.0.0.1:{}']}}]\n\
+         backends: [{{connection: server-close, health_check: {{interval: 2s}}, servers: \
+         [{{address: '127.0.0.1:{}', \
+         tls: {{ca_file: ca.crt, cert_file: lb.crt, key_file: lb.key}}}}]}}]\n",
+        site.frontend, site.nodes[0].port,
+    );
+    site.restart(0, &["--web.config.file=web.yml"]);
+    site.restart_balancer_with(&config);
+    shows(site.frontend, "/-/healthy", "OK");
+
+    issue(&site, "lb", vec![ServerAuth]);
+    site.balancer.as_ref().expect("it runs").signal("HUP");
+    site.finds(site.stats, "reload_failed", PROBLEM);
+    shows(site.frontend, "/-/healthy", "OK");
+
+    let check = site.command(&["lb", "--config.file=lb.yml", "--config.check"]).output();
+    let check = check.expect("the check runs");
+    assert!(check.status.success(), "{check:?}");
+    assert!(String::from_utf8_lossy(&check.stderr).contains(PROBLEM), "{check:?}");
+
+    site.restart_balancer_with(&config);
+    site.finds(site.stats, "server_down", PROBLEM);
 }
