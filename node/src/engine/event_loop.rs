@@ -44,6 +44,9 @@ const PEER_DELAY: Duration = Duration::from_millis(100);
 const STOP_GRACE: Duration = Duration::from_secs(11);
 /// How long a stop waits for the files that Alertmanager reads.
 const LAST_SNAPSHOT_MAX: Duration = Duration::from_secs(10);
+/// The least time between two examinations of all muted groups. A program may edit dozens of
+/// silences a second.
+const WAKE_PAUSE: Duration = Duration::from_millis(500);
 /// The period of [`LoopEvent::Upkeep`].
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 
@@ -52,6 +55,8 @@ pub struct Engine {
     shared: Arc<Shared>,
     inbox: mpsc::Receiver<ReloadRequest>,
     started: Instant,
+    /// The end of the [`WAKE_PAUSE`].
+    next_wake: Instant,
     listed: ListedSilences,
     heartbeats: Heartbeats,
     large_flushes: JoinSet<EndedFlush>,
@@ -117,6 +122,7 @@ impl Engine {
         let engine = Self {
             inbox,
             started: Instant::now(),
+            next_wake: Instant::now(),
             listed: ListedSilences::default(),
             heartbeats: Heartbeats::default(),
             large_flushes: JoinSet::new(),
@@ -262,6 +268,14 @@ impl Engine {
 
     async fn next(&mut self, ticks: &mut Ticks, stop: &CancellationToken) -> Option<LoopEvent> {
         let due = self.due();
+        let silences_changed = async {
+            // The table remembers a change during the pause.
+            if Instant::now() < self.next_wake {
+                tokio::time::sleep_until(self.next_wake).await;
+            }
+            self.shared.tables.silences.wait_changed().await;
+        };
+
         tokio::select! {
             biased;
             () = stop.cancelled() => None,
@@ -273,7 +287,7 @@ impl Engine {
             // After missed changes, any delivery may have its turn.
             turn = self.turns.recv() => Some(LoopEvent::Turn(turn.unwrap_or(TurnChange::Ranks))),
             // Before groups are due: an alert whose silence was just ended waits for others.
-            () = self.shared.tables.silences.wait_changed() => Some(LoopEvent::SilencesChanged),
+            () = silences_changed => Some(LoopEvent::SilencesChanged),
             // Likewise: after a stall, the silences of files are made first.
             _ = ticks.upkeep.tick() => Some(LoopEvent::Upkeep),
             _ = ticks.maintenance.tick() => Some(LoopEvent::Maintenance),
@@ -318,7 +332,10 @@ impl Engine {
                 self.insert(INSERT_MAX);
             }
             LoopEvent::PeersWrote => self.follow_peers(),
-            LoopEvent::SilencesChanged => self.shared.wake_all(),
+            LoopEvent::SilencesChanged => {
+                self.shared.wake_all();
+                self.next_wake = Instant::now() + WAKE_PAUSE;
+            }
             LoopEvent::Due => self.flush(),
             LoopEvent::LargeFlushEnded(flush) => self.end_flush(*flush),
             LoopEvent::TaskEnded(task) => self.deliveries.conclude(task),

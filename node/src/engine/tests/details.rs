@@ -489,3 +489,31 @@ async fn days_count_from_both_ends_of_their_own_month() {
         assert_eq!(site.world.heard().is_empty(), muted, "{days}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_first_change_of_silences_wakes_groups_at_once_and_further_ones_after_a_pause() {
+    let world = World::new().await;
+    world.configure(
+        "route: {receiver: hook, group_by: [alertname], group_wait: 0s}\n\
+         receivers: [{name: hook, webhook_configs: [url: URL/a]}]",
+    );
+    let node = world.node().await;
+
+    let mut silences = Vec::new();
+    for name in ["A", "B", "C"] {
+        silences.push(node.silence(name, hms(1, 0, 0)).await);
+        node.fire(&[name]).await;
+    }
+    world.run(&[&node], hms(0, 0, 10)).await;
+
+    for id in &silences {
+        node.handle.expire_silence(id).await.unwrap();
+        world.run(&[&node], std::time::Duration::from_millis(100)).await;
+    }
+    assert_eq!(world.heard(), ["10 /a: firing A"]);
+
+    world.run(&[&node], std::time::Duration::from_millis(300)).await;
+    let mut heard = world.heard();
+    heard.sort();
+    assert_eq!(heard, ["10 /a: firing B", "10 /a: firing C"]);
+}
