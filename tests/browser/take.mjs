@@ -58,7 +58,7 @@ await test(async (t) => {
     await page.locator(`main ${mine}`).click();
     await eventually('the group is taken', async () => (await group.locator('.alert.acknowledged').count()) === 3);
     assert.equal((await acknowledgements()).length, 3, 'each alert has one of its own');
-    assert.match(await group.locator('.about').innerText(), /pager\s+will not be notified/);
+    assert.match(await group.locator('.about').innerText(), /pager\s+not notified, acknowledged/);
     assert.match(page.url(), /filter=/, 'the filter stays');
 
     await page.locator(`.group:has-text("LongQueue") .alert ${mine}`).click();

@@ -29,7 +29,7 @@ const tasks = {
     const text = await page.locator('main').innerText();
     assert.match(text, /inhibited\s+by\s+DiskFull/);
     assert.match(text, /While \{severity="critical"\} fires/);
-    assert.match(text, /was not notified of this alert\. This alert is inhibited, so db-chat is not notified\./);
+    assert.match(text, /db-chat not notified, inhibited by \w+/);
     assert.match(text, /Integrations, route and next flush/);
     return 3;
   },

@@ -377,6 +377,23 @@ impl Reader<'_> {
     }
 }
 
+/// `2026-11-24 14:05:12 UTC`.
+#[must_use]
+pub fn exact(at: Timestamp) -> String {
+    rfc3339_seconds(at).replace('T', " ").replace('Z', " UTC")
+}
+
+/// `3 min ago`, `now` or `in 2 h`.
+#[must_use]
+pub fn distance(at: Timestamp, now: Timestamp) -> String {
+    let gap = now.duration_since(at);
+    if gap.unsigned_abs() < Duration::from_secs(1) {
+        return "now".to_owned();
+    }
+    let text = span(gap.unsigned_abs());
+    if gap.is_negative() { format!("in {text}") } else { format!("{text} ago") }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -4,6 +4,7 @@ mod acknowledgements;
 mod alerts;
 mod arrival;
 mod cluster;
+mod deliveries;
 mod error;
 mod export;
 mod filter;
@@ -62,6 +63,9 @@ routes! { |app, request, body|
     }
     "/api/v2/alerts/preview": ["api", "v2", "alerts", "preview"] => {
         GET: Viewer => preview::get(app, request.query),
+    }
+    "/api/v2/alerts/deliveries": ["api", "v2", "alerts", "deliveries"] => {
+        GET: Viewer => deliveries::list(app, request.query),
     }
     "/api/v2/alerts/upcoming": ["api", "v2", "alerts", "upcoming"] => {
         GET: Viewer => alerts::upcoming(app, request.query),
@@ -152,7 +156,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 21);
+        assert_eq!(paths.len(), 22);
     }
 
     #[test]

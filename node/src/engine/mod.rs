@@ -47,7 +47,8 @@ pub use metrics::ApiVersion;
 #[cfg(test)]
 pub(crate) use metrics::EngineCounters;
 pub use read::acknowledged::AcknowledgedAlert;
-pub(crate) use read::backlog::Backlog;
+pub(crate) use read::backlog::{Backlog, Undelivered};
+pub(crate) use read::deliveries::state::{Delivery, DeliveryState, Mute, Target};
 pub(crate) use read::known::LastFired;
 pub use read::outages::{FoundOutages, OutageView};
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};

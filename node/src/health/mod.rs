@@ -11,6 +11,7 @@ mod losses;
 mod members;
 mod receivers;
 mod remedy;
+pub(crate) mod wording;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -169,7 +170,7 @@ impl Health {
         let derived = [
             members::findings(nodes),
             refusals::findings("The cluster", &refused, self.engine.now()),
-            receivers::findings(failing, backlog),
+            receivers::findings(&self.engine, failing, backlog),
         ];
         let derived = derived.into_iter().flatten().map(|finding| finding.by(&observer));
         merge(derived.chain(reports.flat_map(|one| &one.findings).cloned()).collect())

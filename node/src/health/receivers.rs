@@ -1,15 +1,15 @@
 //! Findings about integrations whose notifications fail or are late.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tocsin_core::history::OUTCOME_UNKNOWN;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
-use tocsin_service::health::{Code, Finding};
+use tocsin_service::health::{Code, Finding, listed};
 
-use super::remedy;
-use crate::engine::{Backlog, Failing, Handle};
+use super::{remedy, wording};
+use crate::engine::{Backlog, Failing, Handle, Undelivered};
 
 /// How long a failed integration is reported after its last attempt.
 const REPORTED_FOR: Duration = Duration::from_secs(3600);
@@ -39,18 +39,18 @@ pub(super) fn failing(engine: &Handle) -> Failures {
     found
 }
 
-pub(super) fn findings(mut failures: Failures, backlog: &Backlog) -> Vec<Finding> {
+pub(super) fn findings(engine: &Handle, mut failures: Failures, backlog: &Backlog) -> Vec<Finding> {
     for (names, undelivered) in &backlog.undelivered {
         if let Some(failing) = &undelivered.failing {
-            failures.entry(names.clone()).or_insert_with(|| failing.clone());
+            failures.entry(names.clone()).or_insert_with(|| Failing::clone(failing));
         }
     }
 
-    let mut findings = Vec::from_iter(late(&failures, backlog));
+    let mut findings = Vec::from_iter(late(engine, &failures, backlog));
     if failures.len() <= SEPARATE_MAX {
         findings.extend(failures.iter().map(|(names, one)| one_failing(names, one, backlog)));
     } else {
-        findings.extend(many_failing(&failures));
+        findings.extend(many_failing(&failures, backlog));
     }
     findings
 }
@@ -58,10 +58,7 @@ pub(super) fn findings(mut failures: Failures, backlog: &Backlog) -> Vec<Finding
 fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -> Finding {
     let (receiver, integration) = names;
     let summary = format!("Notifications to {receiver} ({integration}) are failing.");
-    let cause = match backlog.undelivered.get(names) {
-        Some(owed) => format!("{} {}", not_delivered(owed.alerts), last_error(failing)),
-        None => last_error(failing),
-    };
+    let cause = whereabouts(backlog.undelivered.get(names)) + &last_error(failing);
 
     let since = Some(time::rfc3339_seconds(failing.since));
     Finding {
@@ -70,10 +67,11 @@ fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -
     }
 }
 
-fn many_failing(failures: &Failures) -> Option<Finding> {
+fn many_failing(failures: &Failures, backlog: &Backlog) -> Option<Finding> {
     let oldest = failures.values().min_by_key(|failing| failing.since)?;
     let summary = format!("Notifications to {} are failing.", receivers(failures.keys()));
-    let cause = format!("{} integrations fail. {}", failures.len(), last_error(oldest));
+    let alerts = whereabouts(failures.keys().filter_map(|names| backlog.undelivered.get(names)));
+    let cause = format!("{} integrations fail. {alerts}{}", failures.len(), last_error(oldest));
 
     let since = Some(time::rfc3339_seconds(oldest.since));
     Some(Finding {
@@ -83,16 +81,16 @@ fn many_failing(failures: &Failures) -> Option<Finding> {
 }
 
 /// One finding for all integrations that are behind without having failed.
-fn late(failures: &Failures, backlog: &Backlog) -> Option<Finding> {
+fn late(engine: &Handle, failures: &Failures, backlog: &Backlog) -> Option<Finding> {
     let all = backlog.undelivered.iter();
-    let late =
-        all.filter(|(names, owed)| owed.late_since.is_some() && !failures.contains_key(*names));
-    let since = late.clone().filter_map(|(_, owed)| owed.late_since).min()?;
+    let late = all.filter(|(names, owed)| owed.late.is_some() && !failures.contains_key(*names));
+    let oldest = late.clone().flat_map(|(_, owed)| &owed.late).min_by_key(|one| one.due_since)?;
 
     let names = receivers(late.clone().map(|(names, _)| names));
     let cause = format!(
-        "{} The service is slow or does not respond, or too many groups are queued for it.",
-        not_delivered(late.map(|(_, owed)| owed.alerts).sum())
+        "{}The oldest is {}.",
+        whereabouts(late.map(|(_, owed)| owed)),
+        wording::condition(engine, oldest).plain(engine.now())
     );
     let finding = Finding::new(
         Code::NotificationsLate,
@@ -101,7 +99,7 @@ fn late(failures: &Failures, backlog: &Backlog) -> Option<Finding> {
         &cause,
         "Check the service. Set the receiver's `timeout`, or use fewer labels in `group_by`.",
     );
-    Some(Finding { since: Some(time::rfc3339_seconds(since)), ..finding })
+    Some(Finding { since: oldest.due_since.map(time::rfc3339_seconds), ..finding })
 }
 
 fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> String {
@@ -110,11 +108,27 @@ fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> St
     names.join(", ")
 }
 
-fn not_delivered(alerts: usize) -> String {
-    match alerts {
-        1 => "1 alert is not delivered.".to_owned(),
-        _ => format!("{alerts} alerts are not delivered."),
+/// How many owed alerts a fallback has, and how many it has not. Each sentence ends with a space.
+fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
+    let mut fallbacks = BTreeSet::new();
+    let mut taken = 0;
+    let mut all = 0;
+    for one in owed {
+        all += one.alerts;
+        if let Some((name, alerts)) = &one.fallback {
+            fallbacks.insert(&**name);
+            taken += alerts;
+        }
     }
+
+    let noun = if fallbacks.len() == 1 { "fallback" } else { "fallbacks" };
+    let instead = format!("delivered to the {noun} {} instead", listed(&Vec::from_iter(fallbacks)));
+    let sentence = |count, state: &str| match count {
+        0 => String::new(),
+        1 => format!("1 alert is {state}. "),
+        _ => format!("{count} alerts are {state}. "),
+    };
+    sentence(all - taken, "not delivered") + &sentence(taken, &instead)
 }
 
 fn remedy(failing: &Failing) -> String {

@@ -33,6 +33,7 @@ fn path() -> impl Strategy<Value = String> {
         Just("/groups"),
         Just("/history"),
         Just("/api/v2/history/alerts"),
+        Just("/api/v2/alerts/deliveries"),
         Just("/api/v2/alerts/upcoming"),
         Just("/routes"),
         Just("/inhibitions"),

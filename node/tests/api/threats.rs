@@ -15,7 +15,7 @@ use crate::node::{CONFIG, Node};
 const HASH: &str = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
 
 /// Every path of the surface that a reader could want.
-const PATHS: [&str; 23] = [
+const PATHS: [&str; 24] = [
     "/",
     "/alerts",
     "/silences",
@@ -26,6 +26,7 @@ const PATHS: [&str; 23] = [
     "/events",
     "/api/v2/alerts",
     "/api/v2/alerts/groups",
+    "/api/v2/alerts/deliveries",
     "/api/v2/alerts/upcoming",
     "/api/v2/alerts/preview",
     "/api/v2/acknowledgements",

@@ -270,7 +270,7 @@ fn an_alerts_page_promises_no_notification_to_a_failing_receiver() {
     let refusing = Sink::refusing();
     let (node, _sink) = start(&CONFIG.replace("SINK", &refusing.url()), &[]);
     post(&node, &["Down/a"], 3600);
-    wait_for_page(&node, &alert_page(&node, "a"), "have been failing");
+    wait_for_page(&node, &alert_page(&node, "a"), "team is failing");
 
     post(&node, &["Down/b"], 3600);
     let page =

@@ -102,7 +102,7 @@ tracing:
 "##;
 
 /// Pages, interfaces and files of a node, secrets or not.
-const PLACES: [&str; 31] = [
+const PLACES: [&str; 32] = [
     "/",
     "/status",
     "/config",
@@ -120,6 +120,7 @@ const PLACES: [&str; 31] = [
     "/api/v2/receivers",
     "/api/v2/alerts",
     "/api/v2/alerts/groups",
+    "/api/v2/alerts/deliveries",
     "/api/v2/alerts/upcoming",
     "/api/v2/alerts/preview",
     "/api/v2/acknowledgements",

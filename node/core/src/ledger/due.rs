@@ -209,7 +209,8 @@ impl Ledger {
     }
 
     /// The first tick at which the last confirmed message is to be repeated.
-    pub(super) fn repeat_tick(&self, policy: &Policy) -> Option<Timestamp> {
+    #[must_use]
+    pub fn repeat_tick(&self, policy: &Policy) -> Option<Timestamp> {
         let sent = self.sent.as_ref()?;
         let not_before = if policy.repeat_interval > policy.group_interval {
             time::add(sent.at, policy.repeat_interval)

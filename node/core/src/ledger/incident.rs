@@ -78,6 +78,21 @@ impl Ledger {
             || self.has_notified(hash, Timestamp::UNIX_EPOCH)
     }
 
+    /// When a confirmed message last listed the alert as firing. A message from before `since`
+    /// counts only while the receiver still knows the alert.
+    #[must_use]
+    pub fn notified_at(&self, hash: AlertHash, since: Timestamp) -> Option<Timestamp> {
+        let sent = self.sent.as_ref()?;
+        let row = self.rows.get(&hash)?;
+        if row.is_known() || (self.is_in_incident(hash) && sent.at >= since) {
+            return Some(sent.at);
+        }
+
+        // An attempt with an unknown outcome moves `opened` too, but leaves `told` alone.
+        let is_confirmed = row.told > Moment::NEVER && self.has_notified(hash, since);
+        is_confirmed.then(|| row.opened.time())
+    }
+
     /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.
     pub(super) fn mark_incident(&mut self, firing: &[AlertHash], moment: Moment) {
         let confirmed_at = self.confirmed_at();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::alert::{AlertInput, Times};
+use tocsin_core::group::GroupId;
 use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{Matcher, Matchers};
@@ -15,6 +16,8 @@ use super::Handle;
 use crate::access::Actor;
 use crate::config::preview::NotificationPreview;
 use crate::engine::metrics::ApiVersion;
+use crate::engine::read::deliveries::DeliveryReader;
+use crate::engine::read::deliveries::state::Delivery;
 use crate::engine::read::known::LastFired;
 use crate::engine::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use crate::engine::read::upcoming::UpcomingNotification;
@@ -135,6 +138,16 @@ impl Handle {
     /// Expects a heartbeat no longer, until it is posted again; false if it is not known.
     pub async fn forget_heartbeat(&self, actor: &Actor, heartbeat: Fingerprint) -> bool {
         heartbeats::forget(&self.shared, actor, heartbeat).await
+    }
+
+    /// For each of these alerts, firing or resolved, its state at every integration.
+    pub(crate) fn deliveries(&self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
+        DeliveryReader::new(&self.shared).with_past(alerts)
+    }
+
+    /// The same for all alerts of a group, by integration.
+    pub(crate) fn group_deliveries(&self, group: GroupId) -> Vec<Delivery> {
+        DeliveryReader::new(&self.shared).of_group(group, None)
     }
 
     /// Notifications of these alerts that are still to come.

@@ -4,21 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::group::GroupId;
-use tocsin_core::label::AlertHash;
-use tocsin_core::mute::out_of_hours;
-use tocsin_core::nflog::integration_name;
+use tocsin_core::label::Fingerprint;
 use tocsin_core::resolution::{self, IngestCoverage};
-use tocsin_core::route::{Route, RouteRef};
 use tocsin_core::time;
 use tocsin_service::health::Flow;
 
-use crate::engine::active::ActiveConfig;
-use crate::engine::active::integration::ActiveIntegration;
+use super::deliveries::DeliveryReader;
+use super::deliveries::state::{Delivery, DeliveryState};
 use crate::engine::state::Shared;
-use crate::engine::state::ledgers::LedgerView;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::history::Failing;
 
@@ -26,7 +21,7 @@ use crate::engine::tables::history::Failing;
 const LATE_AFTER_TIMEOUTS: u32 = 4;
 const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Backlog {
     pub(crate) flow: Flow,
     /// Includes resolved alerts.
@@ -36,21 +31,22 @@ pub(crate) struct Backlog {
 }
 
 /// The unmuted alerts that are owed to one integration.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Undelivered {
     pub(crate) alerts: usize,
     /// The failure that keeps some of the alerts back, even if other groups are delivered.
-    pub(crate) failing: Option<Failing>,
-    /// When the oldest late notification was due.
-    pub(crate) late_since: Option<Timestamp>,
+    pub(crate) failing: Option<Arc<Failing>>,
+    /// The late notification that has been due for longest.
+    pub(crate) late: Option<Delivery>,
+    /// The fallback that has been notified instead, and of how many of the alerts.
+    pub(crate) fallback: Option<(Box<str>, usize)>,
 }
 
 impl Shared {
     pub(in crate::engine) fn backlog(&self) -> Backlog {
-        let active = self.active.load_full();
+        let mut reader = DeliveryReader::new(self);
         let mut census = Census {
             shared: self,
-            active: &active,
             now: self.clock.now(),
             coverage: self.coverage(),
             pending: HashSet::new(),
@@ -60,7 +56,7 @@ impl Shared {
 
         self.tables.alerts.scan(|alert| census.add_alert(&alert));
         for id in self.dispatch.read(|groups| Vec::from_iter(groups.iter().map(|group| group.id))) {
-            census.add_group(id);
+            census.add_group(&reader.of_group(id, None));
         }
 
         census.backlog.flow.pending = census.pending.difference(&census.failing).count() as u64;
@@ -71,19 +67,12 @@ impl Shared {
 
 struct Census<'a> {
     shared: &'a Shared,
-    active: &'a ActiveConfig,
     now: Timestamp,
     coverage: IngestCoverage,
-    /// Alerts by hash, since an alert may be in several groups.
-    pending: HashSet<AlertHash>,
-    failing: HashSet<AlertHash>,
+    /// These are sets, since an alert may be in several groups.
+    pending: HashSet<Fingerprint>,
+    failing: HashSet<Fingerprint>,
     backlog: Backlog,
-}
-
-/// An unmuted alert of a group.
-struct Member {
-    hash: AlertHash,
-    fires: bool,
 }
 
 impl Census<'_> {
@@ -95,65 +84,44 @@ impl Census<'_> {
         }
     }
 
-    fn add_group(&mut self, id: GroupId) {
-        // Only copies: flushes wait for this lock.
-        let group = self.shared.dispatch.read(|groups| {
-            let group = groups.get(id)?;
-            let route = RouteRef::new(groups.routes(), group.route)?;
-            Some((Arc::clone(&group.key), route, Vec::from_iter(group.own_members())))
-        });
-        let Some((key, route, alerts)) = group else { return };
-        if out_of_hours(&route, &self.active.config.intervals, self.now).is_some() {
-            return;
-        }
+    fn add_group(&mut self, deliveries: &[Delivery]) {
+        let waits = |one: &&Delivery| matches!(one.state, DeliveryState::Waiting { .. });
+        self.pending.extend(deliveries.iter().filter(waits).map(|one| one.alert));
 
-        let mut members = Vec::new();
-        self.shared.tables.alerts.each(&alerts, |alert| {
-            if !self.is_muted(&alert) {
-                let fires = !alert.times().is_past_end(self.now);
-                members.push(Member { hash: alert.hash_xx(), fires });
-            }
-        });
+        let notified = deliveries.iter().filter(|one| one.notified_at.is_some());
+        let fallbacks =
+            notified.filter_map(|one| Some((one.alert, one.target.fallback.as_deref()?)));
+        let fallbacks = HashMap::from_iter(fallbacks);
 
-        for integration in self.active.integrations(&route.receiver) {
-            let view = LedgerView::read(&self.shared.tables, self.active, &key, integration);
-            let awaits_flush = |member: &&Member| {
-                member.fires && !integration.is_fallback() && !view.ledger.knows(member.hash)
-            };
-
-            self.pending.extend(members.iter().filter(awaits_flush).map(|member| member.hash));
-            self.add_owed(&members, &view, integration, &route);
+        for same in deliveries.chunk_by(|one, next| Arc::ptr_eq(&one.target, &next.target)) {
+            self.add_owed(same, &fallbacks);
         }
     }
 
-    fn add_owed(
-        &mut self,
-        members: &[Member],
-        view: &LedgerView,
-        integration: &ActiveIntegration,
-        route: &Route,
-    ) {
-        let owed = members.iter().map(|member| member.hash).filter(|hash| view.ledger.owes(*hash));
-        let Some(due_since) = view.ledger.due_since(owed.clone(), route.group_interval) else {
-            return;
-        };
+    /// Adds the deliveries of one integration. `fallbacks` names who has each alert instead.
+    fn add_owed(&mut self, deliveries: &[Delivery], fallbacks: &HashMap<Fingerprint, &str>) {
+        let owed = deliveries.iter().filter(|one| one.due_since.is_some());
+        let Some(oldest) = owed.clone().min_by_key(|one| one.due_since) else { return };
+        let target = &oldest.target;
+        let alerts = owed.map(|one| one.alert);
 
-        let addressee = &integration.addressee;
-        let history = &self.shared.tables.history;
-        let failing = history.failing(&view.key).or_else(|| history.latest_of(addressee)?.failing);
-        let failing = failing.filter(Failing::blames_receiver);
-        match failing {
-            Some(_) => self.failing.extend(owed.clone()),
-            None => self.pending.extend(owed.clone()),
+        match target.failure {
+            Some(_) => self.failing.extend(alerts.clone()),
+            None => self.pending.extend(alerts.clone()),
         }
 
-        let late_since = Some(due_since).filter(|since| self.is_late(*since));
-        let name = integration_name(&addressee.kind, addressee.index);
-        let all =
-            self.backlog.undelivered.entry((addressee.receiver.to_string(), name)).or_default();
-        all.alerts += owed.count();
-        all.failing = all.failing.take().into_iter().chain(failing).min_by_key(|one| one.since);
-        all.late_since = all.late_since.into_iter().chain(late_since).min();
+        let late =
+            oldest.due_since.is_some_and(|since| self.is_late(since)).then(|| oldest.clone());
+        let names = (target.receiver.to_string(), target.integration.clone());
+        let all = self.backlog.undelivered.entry(names).or_default();
+        let failures = all.failing.take().into_iter().chain(target.failure.clone());
+
+        all.alerts += alerts.clone().count();
+        all.failing = failures.min_by_key(|one| one.since);
+        all.late = all.late.take().into_iter().chain(late).min_by_key(|one| one.due_since);
+        for name in alerts.filter_map(|alert| fallbacks.get(&alert)) {
+            all.fallback.get_or_insert_with(|| (Box::from(*name), 0)).1 += 1;
+        }
     }
 
     fn is_late(&self, due_since: Timestamp) -> bool {

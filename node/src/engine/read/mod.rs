@@ -2,6 +2,7 @@
 
 pub(super) mod acknowledged;
 pub(super) mod backlog;
+pub(super) mod deliveries;
 pub(super) mod known;
 pub(super) mod outages;
 mod preview;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use tocsin_core::group::{Group, GroupLabels};
+use tocsin_core::group::{Group, GroupId, GroupLabels};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::message_id::group_sum;
@@ -88,6 +88,7 @@ impl AlertView<'_> {
 /// A group.
 #[derive(Debug, Clone)]
 pub struct GroupView {
+    pub(crate) id: GroupId,
     labels: GroupLabels,
     read_labels: OnceLock<Arc<Labels>>,
     /// Its route, which names its receiver.
@@ -337,6 +338,7 @@ pub(in crate::engine) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsVi
 
 fn view(group: &Group, route: RouteRef, muted_by: Vec<String>) -> GroupView {
     GroupView {
+        id: group.id,
         labels: group.labels.clone(),
         read_labels: OnceLock::new(),
         route,

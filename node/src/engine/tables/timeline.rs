@@ -267,6 +267,21 @@ impl TimelineTable {
         keys.filter_map(|key| rows.get(key)).collect()
     }
 
+    /// The keys of the timelines of each of these alerts, from one pass over all keys.
+    pub(in crate::engine) fn keys_of(
+        &self,
+        alerts: &[Fingerprint],
+    ) -> HashMap<Fingerprint, Vec<TimelineKey>> {
+        let mut found = HashMap::from_iter(alerts.iter().map(|alert| (*alert, Vec::new())));
+
+        for key in self.lock().rows.keys() {
+            if let Some(keys) = alert_of(key).and_then(|alert| found.get_mut(&alert)) {
+                keys.push(*key);
+            }
+        }
+        found
+    }
+
     /// Those of one group, whose sum [`tocsin_core::message_id::group_sum`] gives.
     #[must_use]
     pub fn of_group(&self, sum: u64) -> HashMap<Fingerprint, Timeline> {

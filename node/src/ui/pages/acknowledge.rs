@@ -187,7 +187,7 @@ impl<'a> AcknowledgePage<'a> {
             forbidden,
             owners: Vec::from_iter(owners.into_iter().take(OWNERS_MAX)).join(", "),
             lengths: lengths(app),
-            upcoming: upcoming(app, app.engine.upcoming(alerts), request.now),
+            upcoming: upcoming(app.engine.upcoming(alerts), request.now),
             button,
         }
     }

@@ -4,22 +4,20 @@ use std::sync::Arc;
 
 use askama::Template;
 use http::Response;
-use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
-use tocsin_core::timeline::of_fallback;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest};
 use crate::config::preview::NotificationPreview;
-use crate::engine::{AlertQuery, AlertTimeline, GroupQuery, GroupView, UpcomingNotification};
+use crate::engine::{AlertQuery, Delivery, DeliveryState, GroupQuery, GroupView, Mute};
 use crate::message::{Relevance, is_internal};
 use crate::ui::parts::command::{arguments, shell, word};
-use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer, sandboxed};
 use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip, Note};
 use crate::ui::parts::link;
+use crate::ui::parts::marks::{self, ShownPhrase};
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::timeline::{self, ShownTimeline};
 use crate::ui::parts::when::When;
@@ -39,6 +37,8 @@ struct AlertPage {
     /// Receivers that have not been notified yet, and when they will be.
     upcoming: Vec<DueReceiver>,
     lengths: Vec<LengthChoice>,
+    /// Who has been notified, or why nobody has.
+    answer: ShownPhrase,
     groups: Vec<GroupState>,
     timeline: ShownTimeline,
     /// Link to the delivery attempts of its groups.
@@ -73,9 +73,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     engine.each_alert(&[fingerprint], |view| {
         let row = labels::row(engine, view, "", request);
         let set = Labels::new(view.alert.labels());
-        found = Some((row, set, view.alert.times(), view.silenced_by.to_vec(), view.inhibited_by));
+        found = Some((row, set, view.alert.times(), view.inhibited_by));
     });
-    let Some((mut row, set, times, silenced_by, inhibitor)) = found else {
+    let Some((mut row, set, times, inhibitor)) = found else {
         if let Some(page) = timeline::ended(app, request, fingerprint) {
             return page;
         }
@@ -94,14 +94,11 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
         set.iter().map(|(name, value)| Matcher::equal(name, value)).collect();
     let alerts = AlertQuery { matchers: matchers.clone(), ..AlertQuery::default() };
     let groups = engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
-    let groups: Vec<_> =
-        groups.iter().filter(|group| group.alerts.contains(&fingerprint)).collect();
-    let (timelines, coming) = (engine.timelines_of(fingerprint), engine.upcoming(&[fingerprint]));
-    let state = (&set, &silenced_by[..], inhibitor.is_some());
-    let groups = explained(app, &groups, state, (&timelines, &coming), request.now);
-    let mutes: Option<Vec<&str>> =
-        groups.iter().map(|group| Some(&*group.facts.muted.as_ref()?.0)).collect();
-    row.held.extend(mutes.and_then(|all| all.first().copied()).map(labels::Held::muted));
+    let groups = groups.iter().filter(|group| group.alerts.contains(&fingerprint));
+    let deliveries = engine.deliveries(&[fingerprint]).concat();
+    let card = |group| group_state(app, group, &in_group(&deliveries, group), request.now);
+    row.held.extend(closed_hours(&deliveries).as_deref().map(labels::Held::muted));
+
     let filters: Vec<String> = matchers.iter().map(ToString::to_string).collect();
     let query = link::query(filters.iter().map(|text| ("filter", text.as_str())));
     let json = format!("api/v2/alerts{query}");
@@ -119,10 +116,11 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             starts: When::moment(times.starts_at),
             updated: When::distance(times.updated_at, request.now),
             ends: When::distance(times.ends_at, request.now),
-            upcoming: upcoming(app, coming, request.now),
+            upcoming: upcoming(engine.upcoming(&[fingerprint]), request.now),
             lengths: lengths(app),
-            groups,
-            timeline: ShownTimeline::new(timelines, request.now),
+            answer: marks::summary(engine, &deliveries),
+            groups: groups.map(card).collect(),
+            timeline: ShownTimeline::new(engine.timelines_of(fingerprint), request.now),
             attempts,
             preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
             rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),
@@ -148,47 +146,17 @@ fn label_chips(labels: &Labels, row: &AlertRow) -> (Vec<Chip>, Vec<Chip>) {
     chips.partition(|chip| relevance.is_minor(&chip.name))
 }
 
-/// The groups of an alert, each with the sentences about this alert: of its labels, its silences, and whether it is inhibited.
-fn explained(
-    app: &App,
-    groups: &[&GroupView],
-    (labels, silenced_by, is_inhibited): (&Labels, &[Box<str>], bool),
-    (timelines, upcoming): (&[AlertTimeline], &[UpcomingNotification]),
-    now: Timestamp,
-) -> Vec<GroupState> {
-    let engine = &app.engine;
-    let silences = silenced_by.iter().filter_map(|id| engine.silence(id));
-    let (acknowledged, silenced): (Vec<_>, Vec<_>) =
-        silences.partition(|one| one.is_acknowledgement());
-    let explain = |group: &&GroupView| {
-        let mut state = group_state(app, group, now);
-        let is_here =
-            |key: &str, receiver: &str| *group.key == *key && *group.route.receiver == *receiver;
-        let timeline =
-            timelines.iter().find(|timeline| is_here(&timeline.group_key, &timeline.receiver));
-        let noted = |is_fallback: bool| {
-            let timeline = &timeline.filter(|timeline| !timeline.timeline.has_ended())?.timeline;
-            let at = timeline.notified_by(|name| of_fallback(name).is_some() == is_fallback)?;
-            Some(When::distance(at, now))
-        };
-        // A timeline is written after the notification, and not every alert has one.
-        let listed = || {
-            state.integrations.iter().find(|one| one.hashes.contains(&labels.hash_xx()))?.notified
-        };
-        let upcoming = upcoming.iter().find(|one| is_here(&one.group_key, &one.receiver));
-        let facts = AlertFacts {
-            notified: noted(false).or_else(listed),
-            fallback: noted(true)
-                .map(|at| (engine.fallback(&group.route.receiver).map(|one| one.0), at)),
-            upcoming: upcoming.map(|one| When::distance(one.at, now)),
-            is_acknowledged: !acknowledged.is_empty(),
-            silenced_until: silenced.iter().map(|one| one.ends_at).max().map(When::moment),
-            is_inhibited,
-        };
-        (state.kind, state.verdict) = state.facts.of_alert(&facts);
-        state
-    };
-    groups.iter().map(explain).collect()
+fn in_group(deliveries: &[Delivery], group: &GroupView) -> Vec<Delivery> {
+    deliveries.iter().filter(|one| one.target.group == Some(group.id)).cloned().collect()
+}
+
+/// Such as `during weekend`, if time intervals mute the alert for all its receivers.
+fn closed_hours(deliveries: &[Delivery]) -> Option<String> {
+    let all = deliveries.iter().map(|one| match &one.state {
+        DeliveryState::Muted(Mute::Hours(hours)) => Some(hours.closed.to_string()),
+        _ => None,
+    });
+    all.collect::<Option<Vec<_>>>()?.into_iter().next()
 }
 
 /// The rules by which one alert inhibits another, as text.

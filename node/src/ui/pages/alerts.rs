@@ -19,8 +19,9 @@ use crate::engine::AlertView;
 use crate::message::{ENVIRONMENTS, severity_rank};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
-use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
+use crate::ui::parts::group_state::card_of;
 use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
+use crate::ui::parts::marks::{self, Mark};
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
 use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
@@ -162,7 +163,8 @@ struct ShownGroup {
     is_named: bool,
     /// Since when its oldest alert fires.
     since: When,
-    receivers: Vec<ReceiverState>,
+    /// Each with a link to its card on the groups page.
+    receivers: Vec<(Mark, String)>,
     count: usize,
     rows: Vec<AlertRow>,
     more: usize,
@@ -197,7 +199,7 @@ impl ShownGroup {
     }
 
     fn is_failing(&self) -> bool {
-        self.receivers.iter().any(|one| one.kind == "failed")
+        self.receivers.iter().any(|(mark, _)| mark.kind == "failed")
     }
 }
 
@@ -407,12 +409,9 @@ fn shown_group(
         }
     });
     let acknowledged = group.facts.iter().filter(|fact| fact.acknowledgement.is_some()).count();
-    let state = |GroupRoute { key, route, labels }: &GroupRoute| {
-        let mut state = receiver_state(app, (key, &route.receiver), labels, request.now);
-        if state.text == NOT_NOTIFIED && acknowledged == group.facts.len() && group.is_whole {
-            state.text = "will not be notified";
-        }
-        state
+    let marks = |GroupRoute { id, route, labels }: &GroupRoute| {
+        let marks = marks::of_receivers(&app.engine, &app.engine.group_deliveries(*id));
+        marks.into_iter().zip(std::iter::repeat(card_of(labels, &route.receiver)))
     };
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
@@ -437,7 +436,7 @@ fn shown_group(
         rank,
         is_named: !group.labels.get("alertname").is_empty(),
         since: When::distance(since, request.now),
-        receivers: group.routes.iter().map(state).collect(),
+        receivers: group.routes.iter().flat_map(marks).collect(),
         count: group.facts.len(),
         rows,
         more,

@@ -51,6 +51,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     });
     let first = params.page * GROUPS_MAX;
     let shown = found.iter().skip(first).take(GROUPS_MAX);
+    let shown =
+        shown.map(|one| group_state(app, one, &app.engine.group_deliveries(one.id), request.now));
     let (filter, text) = (params.filter(), params.words.join(" "));
     let turned = |page: usize| {
         let page = page.to_string();
@@ -68,7 +70,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             f,
             mistake: params.mistake(),
             count: found.len(),
-            groups: worst_first(shown.map(|group| group_state(app, group, request.now)).collect()),
+            groups: worst_first(shown.collect()),
             previous: if params.page > 0 { turned(params.page - 1) } else { String::new() },
             next: if found.len() > first + GROUPS_MAX {
                 turned(params.page + 1)
@@ -84,8 +86,6 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
 
 /// Sorts the groups of a page: failing ones first.
 fn worst_first(mut groups: Vec<GroupState>) -> Vec<GroupState> {
-    groups.sort_by_key(|state| {
-        ["trouble", "waiting", "notified"].iter().position(|kind| *kind == state.kind).unwrap_or(3)
-    });
+    groups.sort_by_key(|state| state.marks.first().map(|mark| mark.rank));
     groups
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
+use tocsin_core::group::GroupId;
 use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matchers;
@@ -65,26 +66,20 @@ pub(crate) struct SurveyGroup {
     /// Alerts that are muted although their group is not.
     muted: Muted,
     pub(crate) facts: Vec<Fact>,
-    /// Whether these are all its alerts.
-    pub(crate) is_whole: bool,
     /// Of its first key and receiver, or else of its labels.
     hash: u64,
 }
 
 /// A group of the engine, without its alerts.
 pub(crate) struct GroupRoute {
-    pub(crate) key: Arc<str>,
+    pub(crate) id: GroupId,
     pub(crate) route: RouteRef,
     pub(crate) labels: Arc<Labels>,
 }
 
 impl From<&GroupView> for GroupRoute {
     fn from(group: &GroupView) -> Self {
-        Self {
-            key: Arc::clone(&group.key),
-            route: group.route.clone(),
-            labels: Arc::clone(group.labels()),
-        }
+        Self { id: group.id, route: group.route.clone(), labels: Arc::clone(group.labels()) }
     }
 }
 
@@ -98,7 +93,6 @@ impl SurveyGroup {
             routes: vec![group.into()],
             muted_by: why_muted(app, group),
             muted: Muted::default(),
-            is_whole: facts.len() == group.alerts.len(),
             facts,
             hash: xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes()),
         }
@@ -278,15 +272,7 @@ impl Survey {
             let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
             let (routes, muted_by) = (Vec::new(), String::new());
             let labels = Arc::new(labels);
-            self.groups.push(SurveyGroup {
-                labels,
-                routes,
-                muted_by,
-                muted,
-                facts,
-                is_whole: false,
-                hash,
-            });
+            self.groups.push(SurveyGroup { labels, routes, muted_by, muted, facts, hash });
         }
     }
 

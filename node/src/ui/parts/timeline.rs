@@ -14,6 +14,7 @@ use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
 use super::labels::{Chip, chips};
+use super::marks::{self, ShownPhrase};
 use super::place;
 use super::when::When;
 use crate::app::{App, HttpRequest};
@@ -244,6 +245,7 @@ struct EndedPage {
     alert: Fingerprint,
     /// Whether the visitor may silence the alert.
     is_permitted: bool,
+    answer: ShownPhrase,
     timeline: ShownTimeline,
 }
 
@@ -266,6 +268,7 @@ pub(crate) fn ended(
         labels: ranked_chips(latest?),
         alert,
         is_permitted: request.actor.responds_to(labels),
+        answer: marks::summary(&app.engine, &app.engine.deliveries(&[alert]).concat()),
         timeline: ShownTimeline::new(timelines, request.now),
     };
     Some(answer(request, &page))

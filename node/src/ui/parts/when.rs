@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use askama::filters::HtmlSafe;
-use jiff::{SignedDuration, Timestamp};
-use tocsin_core::time::rfc3339_seconds;
-pub(crate) use tocsin_core::time::span;
+use jiff::Timestamp;
+use tocsin_core::time::{distance, rfc3339_seconds};
+pub(crate) use tocsin_core::time::{exact, span};
 
 /// A time, relative to now with the exact time as title, or the reverse.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,11 +63,6 @@ impl fmt::Display for When {
     }
 }
 
-/// `2026-11-24 14:05:12 UTC`.
-pub(crate) fn exact(at: Timestamp) -> String {
-    rfc3339_seconds(at).replace('T', " ").replace('Z', " UTC")
-}
-
 fn recent(at: Timestamp, now: Timestamp) -> Option<String> {
     let day = |at: Timestamp| at.as_second().div_euclid(24 * 3600);
     let clock = at.strftime("%H:%M UTC");
@@ -77,15 +72,6 @@ fn recent(at: Timestamp, now: Timestamp) -> Option<String> {
         1 => Some(format!("yesterday {clock}")),
         _ => None,
     }
-}
-
-fn distance(at: Timestamp, now: Timestamp) -> String {
-    let gap = now.duration_since(at);
-    if gap.abs() < SignedDuration::from_secs(1) {
-        return "now".to_owned();
-    }
-    let text = span(gap.unsigned_abs());
-    if gap.is_negative() { format!("in {text}") } else { format!("{text} ago") }
 }
 
 /// As [`span`], with milliseconds below a second.

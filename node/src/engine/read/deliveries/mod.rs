@@ -1,0 +1,253 @@
+//! Whether anybody has been notified of an alert: the one source for pages, amtool and doctor.
+//!
+//! Everything here reads replicated state, so all nodes give the same answer. `member` reads what
+//! holds for an alert in its group, and [`Standing::state`] adds what the ledger knows.
+
+mod member;
+mod past;
+pub(in crate::engine) mod state;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use jiff::Timestamp;
+use tocsin_core::group::GroupId;
+use tocsin_core::label::Fingerprint;
+use tocsin_core::ledger::Ledger;
+use tocsin_core::mute::out_of_hours;
+use tocsin_core::nflog::{Reason, integration_name};
+use tocsin_core::notification::Status;
+use tocsin_core::resolution::IngestCoverage;
+use tocsin_core::route::{RouteIndex, RouteRef};
+
+use crate::engine::active::ActiveConfig;
+use crate::engine::active::integration::ActiveIntegration;
+use crate::engine::state::Shared;
+use crate::engine::state::ledgers::LedgerView;
+use crate::engine::tables::history::Failing;
+use member::{GroupFacts, Member};
+use state::{ClosedHours, Delivery, DeliveryState, Target};
+
+/// Alerts whose groups are found under one lock of the groups, for which flushes wait.
+const FOUND_TOGETHER: usize = 1024;
+
+/// Reads deliveries at one moment.
+pub(in crate::engine) struct DeliveryReader<'a> {
+    shared: &'a Shared,
+    active: Arc<ActiveConfig>,
+    now: Timestamp,
+    coverage: IngestCoverage,
+    hours: HashMap<RouteIndex, Option<Arc<ClosedHours>>>,
+}
+
+impl<'a> DeliveryReader<'a> {
+    pub(in crate::engine) fn new(shared: &'a Shared) -> Self {
+        Self {
+            shared,
+            active: shared.active.load_full(),
+            now: shared.clock.now(),
+            coverage: shared.coverage(),
+            hours: HashMap::new(),
+        }
+    }
+
+    /// The deliveries of each of these alerts, in the order of the routes.
+    pub(in crate::engine) fn of_alerts(&mut self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
+        let mut members = BTreeMap::<_, Vec<_>>::new();
+        for chunk in alerts.chunks(FOUND_TOGETHER) {
+            self.shared.dispatch.read(|groups| {
+                self.shared.tables.alerts.each(chunk, |alert| {
+                    let routes = groups.routes().matching(&alert).into_iter();
+                    for group in routes.filter_map(|index| groups.find(index, &alert)) {
+                        members
+                            .entry((group.route, group.id))
+                            .or_default()
+                            .push(alert.fingerprint());
+                    }
+                });
+            });
+        }
+
+        // Reading a ledger costs as much as its group is large, so each group is read once.
+        let mut found = HashMap::<_, Vec<_>>::new();
+        for ((_, group), members) in members {
+            for delivery in self.of_group(group, Some(members)) {
+                found.entry(delivery.alert).or_default().push(delivery);
+            }
+        }
+        alerts.iter().map(|alert| found.remove(alert).unwrap_or_default()).collect()
+    }
+
+    /// The deliveries of some or all alerts of a group, by integration. A fallback has deliveries
+    /// only for the alerts that it has been given.
+    pub(in crate::engine) fn of_group(
+        &mut self,
+        id: GroupId,
+        alerts: Option<Vec<Fingerprint>>,
+    ) -> Vec<Delivery> {
+        let Some((group, alerts)) = GroupFacts::read(self.shared, id, alerts) else {
+            return Vec::new();
+        };
+        let hours = self.closed_hours(&group.route);
+        let integrations = self.active.integrations(&group.route.receiver).iter();
+        let mut standings = Vec::from_iter(integrations.map(|one| self.standing(&group, one)));
+        if standings.is_empty() {
+            standings.push(Standing { target: Arc::new(group.target()), ..Standing::default() });
+        }
+
+        let is_news = |hash| {
+            let mut own = standings.iter().filter(|one| one.target.fallback.is_none());
+            own.any(|one| !one.ledger.knows(hash))
+        };
+        let members = self.members(&group, &alerts, hours.as_ref(), is_news);
+
+        let mut deliveries = Vec::with_capacity(members.len());
+        for standing in &standings {
+            deliveries.extend(members.iter().filter_map(|member| standing.delivery(member)));
+        }
+        deliveries
+    }
+
+    fn closed_hours(&mut self, route: &RouteRef) -> Option<Arc<ClosedHours>> {
+        let read = || {
+            Some(Arc::new(ClosedHours {
+                closed: out_of_hours(route, &self.active.config.intervals, self.now)?,
+                route: route.clone(),
+                active: Arc::clone(&self.active),
+                now: self.now,
+                end: OnceLock::new(),
+            }))
+        };
+        self.hours.entry(route.index).or_insert_with(read).clone()
+    }
+
+    fn standing(&self, group: &GroupFacts, integration: &ActiveIntegration) -> Standing {
+        let Shared { tables, cluster, options, .. } = self.shared;
+        let addressee = &integration.addressee;
+        let LedgerView { ledger, key, .. } =
+            LedgerView::read(tables, &self.active, &group.key, integration);
+
+        // Without an unconfirmed attempt, the group's last request has succeeded.
+        let own_failure = ledger.attempt.as_ref().and_then(|_| tables.history.failing(&key));
+        let has_own_failure = own_failure.is_some();
+        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.failing);
+
+        let sender = ledger.pending_attempt().map(|attempt| &*attempt.node);
+        let sender = sender.filter(|node| cluster.view().present().any(|one| one.name == *node));
+
+        let target = Target {
+            integration: integration_name(&addressee.kind, addressee.index),
+            fallback: integration.is_fallback().then(|| integration.receiver.clone()),
+            failure: failure.filter(Failing::blames_receiver).map(Arc::new),
+            repeats_at: ledger.repeat_tick(&integration.policy(&group.route, options)),
+            ..group.target()
+        };
+        Standing {
+            target: Arc::new(target),
+            sender: sender.map(Arc::from),
+            ledger,
+            has_own_failure,
+            group_interval: group.route.group_interval,
+            is_dry_run: options.notify_dry_run,
+            now: self.now,
+        }
+    }
+}
+
+/// Where a group stands with one integration.
+#[derive(Default)]
+struct Standing {
+    target: Arc<Target>,
+    ledger: Ledger,
+    /// The live node whose request is under way.
+    sender: Option<Arc<str>>,
+    /// The target's failure is that of this group's own message.
+    has_own_failure: bool,
+    group_interval: Duration,
+    is_dry_run: bool,
+    now: Timestamp,
+}
+
+impl Standing {
+    fn delivery(&self, member: &Member) -> Option<Delivery> {
+        let Self { ledger, target, .. } = self;
+        let due_since = ledger.due_since([member.hash], self.group_interval);
+        let notified_at = ledger.notified_at(member.hash, member.received_at);
+        let is_fallback = target.fallback.is_some();
+        if is_fallback && due_since.is_none() && notified_at.is_none() {
+            return None;
+        }
+
+        // No flush makes an alert owed to a fallback.
+        let awaits_flush = !is_fallback && due_since.is_none() && !ledger.knows(member.hash);
+        let state = match self.state(member, due_since, awaits_flush) {
+            DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved,
+            DeliveryState::Delivered if self.is_dry_run => DeliveryState::DryRun,
+            state => state,
+        };
+
+        Some(Delivery {
+            alert: member.alert,
+            target: Arc::clone(target),
+            state,
+            notified_at: notified_at.filter(|_| !self.is_dry_run),
+            due_since: due_since.filter(|_| member.mute.is_none()),
+            due_at: member.due_at.filter(|_| awaits_flush && !target.integration.is_empty()),
+            fires: member.status == Status::Firing,
+        })
+    }
+
+    /// The state of an alert at the integration.
+    fn state(
+        &self,
+        member: &Member,
+        due_since: Option<Timestamp>,
+        awaits_flush: bool,
+    ) -> DeliveryState {
+        if self.target.integration.is_empty() {
+            return DeliveryState::NoIntegration;
+        }
+        if let Some(mute) = &member.mute {
+            return DeliveryState::Muted(mute.clone());
+        }
+        if let Some(since) = due_since {
+            return self.state_of_owed(member, since);
+        }
+
+        match member.status {
+            Status::Firing if awaits_flush => DeliveryState::Waiting { until: member.due_at },
+            Status::Firing => self.failing_repeat().unwrap_or(DeliveryState::Delivered),
+            Status::Held(_) => DeliveryState::Held,
+            Status::Resolved(_) => DeliveryState::Delivered,
+        }
+    }
+
+    fn state_of_owed(&self, member: &Member, since: Timestamp) -> DeliveryState {
+        let request = self.ledger.pending_attempt().zip(self.sender.as_ref());
+        let request = request.filter(|(one, _)| one.firing.binary_search(&member.hash).is_ok());
+
+        // A retry does not end a failure. But the failure of another group, or of an earlier
+        // outage, says nothing about a first request that is under way.
+        let failure = self.target.failure.as_ref().filter(|failure| {
+            request.is_none() || (self.has_own_failure && failure.at >= member.received_at)
+        });
+
+        match (failure, request) {
+            (Some(failure), _) => DeliveryState::Failing(Arc::clone(failure)),
+            (None, Some((attempt, node))) => {
+                DeliveryState::Sending { since: attempt.at, node: Arc::clone(node) }
+            }
+            (None, None) if since > self.now => DeliveryState::Waiting { until: Some(since) },
+            (None, None) => DeliveryState::Queued { since },
+        }
+    }
+
+    fn failing_repeat(&self) -> Option<DeliveryState> {
+        let is_repeat = self.ledger.attempt.as_ref()?.reason == Reason::Repeat;
+        let failure = self.target.failure.clone().filter(|_| is_repeat && self.has_own_failure);
+
+        failure.map(DeliveryState::Failing)
+    }
+}

@@ -1,0 +1,131 @@
+//! The state of an alert at an integration, as all views get it.
+
+use std::sync::{Arc, OnceLock};
+
+use jiff::Timestamp;
+use tocsin_core::group::GroupId;
+use tocsin_core::label::Fingerprint;
+use tocsin_core::mute::{OutOfHours, opens_soon};
+use tocsin_core::route::RouteRef;
+use tocsin_core::silence::Silence;
+
+use crate::engine::active::ActiveConfig;
+use crate::engine::tables::history::Failing;
+
+/// One alert at one integration.
+#[derive(Clone)]
+pub(crate) struct Delivery {
+    pub(crate) alert: Fingerprint,
+    pub(crate) target: Arc<Target>,
+    pub(crate) state: DeliveryState,
+    /// When the integration last accepted the alert as firing. A mute or an end keeps this time.
+    pub(crate) notified_at: Option<Timestamp>,
+    /// Set while the unmuted alert is owed, which a repeat never is.
+    pub(crate) due_since: Option<Timestamp>,
+    /// The flush at which the alert will become owed, if nothing changes.
+    pub(crate) due_at: Option<Timestamp>,
+    /// False if the alert has resolved, or if its expiry is held.
+    pub(crate) fires: bool,
+}
+
+/// An integration of a group's receiver, or of that receiver's fallback.
+#[derive(Default)]
+pub(crate) struct Target {
+    /// `None` if the alert has left the group.
+    pub(crate) group: Option<GroupId>,
+    pub(crate) group_key: Arc<str>,
+    /// The route's receiver.
+    pub(crate) receiver: Box<str>,
+    /// Such as `slack 2` or `fallback email`; empty for a receiver without integrations.
+    pub(crate) integration: String,
+    /// The fallback's name, which is empty if the configuration no longer has it.
+    pub(crate) fallback: Option<Box<str>>,
+    pub(crate) is_escalation: bool,
+    /// The last failure in this group, or else in any group, unless a success has followed.
+    pub(crate) failure: Option<Arc<Failing>>,
+    /// When the last message is repeated, if nothing changes.
+    pub(crate) repeats_at: Option<Timestamp>,
+}
+
+#[derive(Clone)]
+pub(crate) enum DeliveryState {
+    Failing(Arc<Failing>),
+    /// The notification is due, and no live node is sending it.
+    Queued {
+        since: Timestamp,
+    },
+    Sending {
+        since: Timestamp,
+        node: Arc<str>,
+    },
+    /// For a flush. Without a time, a mute begins before that flush.
+    Waiting {
+        until: Option<Timestamp>,
+    },
+    Delivered,
+    /// The node has only built the message.
+    DryRun,
+    /// The alert has expired, but a resend may have been missed.
+    Held,
+    Muted(Mute),
+    /// The alert has resolved without a notification, and none is owed.
+    Resolved,
+    NoIntegration,
+}
+
+#[derive(Clone)]
+pub(crate) enum Mute {
+    Inhibition(Fingerprint),
+    /// The silence or acknowledgement that ends last.
+    Silence(Arc<Silence>),
+    Hours(Arc<ClosedHours>),
+}
+
+/// The time intervals that mute a route.
+pub(crate) struct ClosedHours {
+    pub(crate) closed: OutOfHours,
+    pub(super) route: RouteRef,
+    pub(super) active: Arc<ActiveConfig>,
+    pub(super) now: Timestamp,
+    pub(super) end: OnceLock<Option<Timestamp>>,
+}
+
+impl ClosedHours {
+    /// `None` if the mute lasts for more than a week. The search is slow, so it runs on demand.
+    pub(crate) fn end(&self) -> Option<Timestamp> {
+        *self.end.get_or_init(|| opens_soon(&self.route, &self.active.config.intervals, self.now))
+    }
+}
+
+impl DeliveryState {
+    /// The name in the API.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Failing(_) => "failing",
+            Self::Queued { .. } => "queued",
+            Self::Sending { .. } => "sending",
+            Self::Waiting { .. } => "waiting",
+            Self::Delivered => "delivered",
+            Self::DryRun => "dry_run",
+            Self::Held => "held",
+            Self::Muted(_) => "muted",
+            Self::Resolved => "resolved",
+            Self::NoIntegration => "no_integration",
+        }
+    }
+
+    /// Among several alerts, the lowest rank stands for all. `Delivered` therefore stands only if
+    /// every unmuted firing alert is delivered.
+    pub(crate) fn rank(&self) -> u8 {
+        match self {
+            Self::Failing(_) => 0,
+            Self::Queued { .. } => 1,
+            Self::Sending { .. } => 2,
+            Self::Waiting { .. } => 3,
+            Self::Delivered | Self::DryRun => 4,
+            Self::Held => 5,
+            Self::Muted(_) => 6,
+            Self::Resolved | Self::NoIntegration => 7,
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Marks: the engine's deliveries for many alerts, in one phrase and one colour.
+
+use std::sync::Arc;
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use hashbrown::HashSet;
+use jiff::Timestamp;
+
+use super::when::When;
+use crate::engine::{Delivery, DeliveryState, Handle};
+use crate::health::wording::{self, Phrase, Piece};
+
+#[derive(Template)]
+#[template(path = "phrase.html")]
+pub(crate) struct ShownPhrase {
+    phrase: Phrase,
+    now: Timestamp,
+}
+
+impl HtmlSafe for ShownPhrase {}
+
+/// Who has been notified of one alert, or why nobody has.
+pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> ShownPhrase {
+    ShownPhrase { phrase: wording::summary(engine, deliveries), now: engine.now() }
+}
+
+pub(crate) struct Mark {
+    /// Of the receiver or the integration.
+    pub(crate) name: String,
+    /// The CSS class: `sent`, `failed`, `waiting` or `muted`. Only `sent` is green.
+    pub(crate) kind: &'static str,
+    pub(crate) status: ShownPhrase,
+    /// See [`DeliveryState::rank`].
+    pub(crate) rank: u8,
+}
+
+/// The marks of a group's receiver and, if it has any of the alerts, of its fallback.
+pub(crate) fn of_receivers(engine: &Handle, group: &[Delivery]) -> Vec<Mark> {
+    let parts = group.chunk_by(|one, next| one.target.fallback == next.target.fallback);
+
+    parts
+        .filter_map(|part| mark(engine, wording::recipient(&part[0].target), part, group))
+        .collect()
+}
+
+pub(crate) fn of_integrations(engine: &Handle, group: &[Delivery]) -> Vec<Mark> {
+    let parts = group.chunk_by(|one, next| Arc::ptr_eq(&one.target, &next.target));
+
+    parts.filter_map(|part| mark(engine, part[0].target.integration.clone(), part, group)).collect()
+}
+
+/// Whether the alert is on the page, or is still owed although it has resolved.
+fn is_current(delivery: &&Delivery) -> bool {
+    delivery.fires || delivery.due_since.is_some() || matches!(delivery.state, DeliveryState::Held)
+}
+
+fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) -> Option<Mark> {
+    let order = |one: &&Delivery| (one.state.rank(), one.notified_at.is_some());
+    let worst = part.iter().filter(is_current).min_by_key(order)?;
+    let is_muted =
+        |one: &Delivery| matches!(one.state, DeliveryState::Muted(_) | DeliveryState::Held);
+
+    // The mark says so if it speaks for only some of the alerts, as a fallback's mark may.
+    let alike = part.iter().filter(is_current).filter(|one| order(one) == order(&worst));
+    let all = group.iter().filter(is_current).filter(|one| is_muted(worst) || !is_muted(one));
+    let is_whole = alike.clone().count() == all.clone().count();
+    let share = (!is_whole).then(|| (count_alerts(alike), count_alerts(all)));
+    let share = share.filter(|(some, all)| some < all);
+
+    let mut phrase = wording::status(engine, worst);
+    if let Some((some, all)) = share {
+        phrase = phrase.text(format!(" ({some} of {all} alerts)"));
+    }
+
+    let kind = match worst.state {
+        DeliveryState::Failing(_) => "failed",
+        DeliveryState::Delivered if share.is_none() => "sent",
+        _ if is_muted(worst) => "muted",
+        _ => "waiting",
+    };
+    let status = ShownPhrase { phrase, now: engine.now() };
+    Some(Mark { name, kind, status, rank: worst.state.rank() })
+}
+
+fn count_alerts<'a>(deliveries: impl Iterator<Item = &'a Delivery>) -> usize {
+    HashSet::<_>::from_iter(deliveries.map(|one| one.alert)).len()
+}
