@@ -1,5 +1,7 @@
-//! `amtool alert explain`: where an alert goes, who was notified and what holds it back, from what a server tells: its
-//! configuration, groups, silences and history. Works with upstream's servers too, which keep no history.
+//! `amtool alert explain`: who has been notified of an alert, its routes, and what holds it back.
+//!
+//! A node states the delivery itself. For Alertmanager and older nodes, the command derives what it
+//! can from the configuration.
 
 use std::fmt::Write as _;
 
@@ -12,12 +14,13 @@ use tocsin_node::config::Config;
 use tocsin_service::duration::format_duration;
 
 use super::acknowledged::is_acknowledgement;
+use super::deliveries::Deliveries;
 use super::double::Doubles;
 use super::history::Histories;
 use super::near_miss::near_misses;
 use super::query::States;
 use super::timeline::Timelines;
-use super::{measured_label, skipped_parent};
+use super::{measured_label, missed_route, skipped_parent};
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
 use crate::amtool::config::routes;
@@ -42,19 +45,13 @@ pub(in crate::amtool) async fn run(
     let timelines = Timelines::find(&client, &matchers).await?;
     let label_advice = measured_label::advice(&timelines.episodes());
     if alerts.is_empty() {
-        let mut text = match timelines.of_others(&alerts, &config, context) {
-            none if none.is_empty() => {
-                "no such alert: it was never sent, or it is resolved\n".to_owned()
-            }
-            ended => format!("no such alert is firing; in the last week there were:\n\n{ended}\n"),
-        };
-        let matchers: Vec<_> =
-            matchers.into_iter().filter(|text| is_grouped_by(text, &config.routes)).collect();
-        let histories = Histories::find(&client, &matchers).await?.all(context);
-        if !histories.is_empty() {
-            text.push_str("groups with these labels, in the last 24 hours:\n");
-            text.push_str(&histories);
+        let shown = Vec::from_iter(timelines.shown().map(|one| ("fingerprint", &*one.fingerprint)));
+        if shown.is_empty() {
+            return context.console.print("no such alert: it was never sent, or it is resolved\n");
         }
+
+        let ended = timelines.of_ended(&Deliveries::find(&client, &shown).await?, &config, context);
+        let text = format!("no such alert is firing; in the last week there were:\n\n{ended}");
         return context.console.print(&(text + &label_advice));
     }
     let filters: Vec<(&str, &str)> =
@@ -71,19 +68,23 @@ pub(in crate::amtool) async fn run(
     let histories = Histories::ask(&client, &group_labels(&alerts, &config.routes)).await?;
     let upcoming: Vec<Upcoming> =
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
+    let deliveries = Deliveries::find(&client, &filters).await?;
     let doubles = Doubles::find(&client, &alerts).await?;
     let mut text = String::new();
     for (place, alert) in alerts.iter().enumerate() {
         if !text.is_empty() {
             text.push('\n');
         }
-        text.push_str(&head(alert, context));
-        text.push_str(&paths(alert, &config, (&histories, &timelines), context));
+        text.push_str(&head(alert, &deliveries, context));
+        text.push_str(&paths(alert, &config, (&deliveries, &histories, &timelines), context));
         text.push_str(&skipped_parent::lines(&config, &labels(alert)));
         text.push_str(&held(alert, &groups));
         text.push_str(&hindrances(alert, &others, &client, context).await);
         if place < NEAR_MISSES_MAX {
             text.extend(doubles.line(&labels(alert)));
+
+            let annotations = alert.annotations.iter().collect();
+            text.push_str(&missed_route::lines(&config.routes, &labels(alert), &annotations));
         }
         if alert.status.inhibited_by.is_empty() && place < NEAR_MISSES_MAX {
             let misses = near_misses(&config.inhibit, &labels(alert), &sources);
@@ -112,15 +113,6 @@ pub(in crate::amtool) async fn run(
     context.console.print(&text)
 }
 
-/// Whether groups may have the label of a matcher: what is known of ended alerts is known by group.
-fn is_grouped_by(matcher: &str, routes: &Routes) -> bool {
-    let name = matcher.split(['=', '!']).next().unwrap_or_default().trim().trim_matches('"');
-    routes.iter().any(|(_, route)| match &route.group_by {
-        GroupBy::All => true,
-        GroupBy::Names(names) => names.iter().any(|grouped| **grouped == *name),
-    })
-}
-
 /// The labels of all groups to which the alerts belong.
 fn group_labels(alerts: &[Alert], routes: &Routes) -> Vec<Labels> {
     let mut all = Vec::new();
@@ -132,10 +124,11 @@ fn group_labels(alerts: &[Alert], routes: &Routes) -> Vec<Labels> {
     all
 }
 
-fn head(alert: &Alert, context: &Context<'_>) -> String {
+fn head(alert: &Alert, deliveries: &Deliveries, context: &Context<'_>) -> String {
     format!(
-        "{}\n  {}, firing since {}; resolved at {} unless it is sent again\n",
+        "{}\n{}  {}, firing since {}; resolved at {} unless it is sent again\n",
         shown(&alert.labels),
+        deliveries.answer(&alert.fingerprint).unwrap_or_default(),
         alert.status.state,
         context.date(&alert.starts_at),
         context.date(&alert.ends_at)
@@ -146,7 +139,7 @@ fn head(alert: &Alert, context: &Context<'_>) -> String {
 fn paths(
     alert: &Alert,
     config: &Config,
-    (histories, timelines): (&Histories, &Timelines),
+    (deliveries, histories, timelines): (&Deliveries, &Histories, &Timelines),
     context: &Context<'_>,
 ) -> String {
     let labels: Labels = alert.labels.iter().collect();
@@ -167,13 +160,15 @@ fn paths(
             format_duration(route.group_interval),
             format_duration(route.repeat_interval),
         ); // A String takes everything.
-        text.push_str(&hours(route, config, context));
-        let receiver = config.receivers.iter().find(|one| *one.name == *route.receiver);
-        if receiver.is_some_and(|receiver| receiver.integrations.is_empty()) {
-            text.push_str("    this receiver has no integrations: it notifies nobody\n");
+        text.push_str(&hours(route));
+
+        let group_key = route.group_key(&route.group_labels(&labels));
+        let stated = deliveries.lines(&alert.fingerprint, &group_key, &route.receiver);
+        text.push_str(&stated.unwrap_or_else(|| derived_state(route, config, context)));
+        if has_no_integrations(route, config) {
             continue;
         }
-        let group_key = route.group_key(&route.group_labels(&labels));
+
         text.push_str(&histories.lines(&group_key, &route.receiver, context));
         let happened = timelines.lines(alert, (&group_key, &route.receiver), context);
         if !happened.is_empty() {
@@ -184,15 +179,29 @@ fn paths(
     text
 }
 
-/// What the time intervals of a route do now, or would do.
-fn hours(route: &Route, config: &Config, context: &Context<'_>) -> String {
+/// The time intervals of a route.
+fn hours(route: &Route) -> String {
+    let all = [("during", &route.mute), ("outside", &route.active)];
+    let given = all.into_iter().filter(|(_, names)| !names.is_empty());
+
+    given
+        .map(|(word, names)| format!("    the route is muted {word} {}\n", names.join(", ")))
+        .collect()
+}
+
+fn has_no_integrations(route: &Route, config: &Config) -> bool {
+    config.receivers.iter().any(|one| *one.name == *route.receiver && one.integrations.is_empty())
+}
+
+/// What the configuration says about a route, for servers that state no deliveries.
+fn derived_state(route: &Route, config: &Config, context: &Context<'_>) -> String {
+    if has_no_integrations(route, config) {
+        return "    this receiver has no integrations: it notifies nobody\n".to_owned();
+    }
     let Some(closed) = out_of_hours(route, &config.intervals, context.now()) else {
-        let all = [("during", &route.mute), ("outside", &route.active)];
-        let given = all.into_iter().filter(|(_, names)| !names.is_empty());
-        return given
-            .map(|(word, names)| format!("    would be muted {word} {}\n", names.join(", ")))
-            .collect();
+        return String::new();
     };
+
     match opens_soon(route, &config.intervals, context.now()) {
         Some(at) => {
             format!("    muted now, {closed}; notifies from {}\n", context.date(&at.into()))

@@ -1,6 +1,5 @@
 //! Who was notified of a group, from the history that a node of Tocsin keeps; upstream's servers keep none.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use tocsin_core::history::{DRY_RUN, FIRST_KEPT};
@@ -21,26 +20,9 @@ impl Histories {
     /// # Errors
     /// When there is no answer.
     pub(super) async fn ask(client: &Client, groups: &[Labels]) -> Result<Self, Failure> {
-        Self::find(client, &common(groups)).await
-    }
-
-    /// Asks for the groups whose labels these matchers fit.
-    /// # Errors
-    /// When there is no answer.
-    pub(super) async fn find(client: &Client, matchers: &[String]) -> Result<Self, Failure> {
+        let matchers = common(groups);
         let query: Vec<(&str, &str)> = matchers.iter().map(|text| ("filter", &**text)).collect();
         client.find("/history", &query).await.map(Self)
-    }
-
-    /// All that is known, by group and receiver.
-    pub(super) fn all(&self, context: &Context<'_>) -> String {
-        let all = self.0.iter().flatten();
-        let targets: BTreeSet<_> = all.map(|one| (&*one.group_key, &*one.receiver)).collect();
-        let part = |(group_key, receiver)| {
-            let lines = self.lines(group_key, receiver, context);
-            format!("  receiver {receiver}, group {group_key}\n{lines}")
-        };
-        targets.into_iter().map(part).collect()
     }
 
     /// Whether the server keeps a history.

@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use tocsin_core::time;
 use tocsin_node::config::Config;
 
+use super::deliveries::Deliveries;
 use super::measured_label::Episode;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
@@ -47,20 +48,25 @@ impl Timelines {
         self.0.iter().find(is_there).map_or_else(String::new, |timeline| lines(timeline, context))
     }
 
-    /// What happened to the alerts that are not among these.
-    pub(super) fn of_others(
+    /// The timelines that [`Timelines::of_ended`] prints.
+    pub(super) fn shown(&self) -> impl Iterator<Item = &Timeline> {
+        self.0.iter().take(SHOWN_MAX)
+    }
+
+    /// What happened to the alerts, none of which fires.
+    pub(super) fn of_ended(
         &self,
-        firing: &[Alert],
+        deliveries: &Deliveries,
         config: &Config,
         context: &Context<'_>,
     ) -> String {
         let mut text = String::new();
         let mut before = "";
-        let others = self.others(firing);
-        for timeline in others.iter().take(SHOWN_MAX) {
+        for timeline in self.shown() {
             // A String takes everything.
             if timeline.fingerprint != before {
                 let _ = writeln!(text, "{}", shown(&timeline.labels));
+                text.extend(deliveries.answer(&timeline.fingerprint));
             }
             let _ =
                 writeln!(text, "  receiver {}, group {}", timeline.receiver, timeline.group_key);
@@ -69,7 +75,7 @@ impl Timelines {
             text.extend(unwanted_resolution(timeline, config));
             before = &timeline.fingerprint;
         }
-        if SHOWN_MAX < others.len() {
+        if self.0.len() > SHOWN_MAX {
             let _ = writeln!(text, "more alerts match; add matchers to narrow the list");
         }
         text
@@ -77,8 +83,10 @@ impl Timelines {
 
     /// How many alerts are not among these.
     pub(super) fn count_others(&self, firing: &[Alert]) -> usize {
-        let others = self.others(firing);
-        others.iter().map(|timeline| &timeline.fingerprint).collect::<HashSet<_>>().len()
+        let firing = HashSet::<_>::from_iter(firing.iter().map(|alert| &alert.fingerprint));
+        let all = HashSet::from_iter(self.0.iter().map(|timeline| &timeline.fingerprint));
+
+        all.difference(&firing).count()
     }
 
     /// The episodes that have ended, once for all receivers.
@@ -101,11 +109,6 @@ impl Timelines {
             }
         }
         episodes
-    }
-
-    fn others(&self, firing: &[Alert]) -> Vec<&Timeline> {
-        let firing: HashSet<_> = firing.iter().map(|alert| &alert.fingerprint).collect();
-        self.0.iter().filter(|timeline| !firing.contains(&timeline.fingerprint)).collect()
     }
 }
 

@@ -58,7 +58,7 @@ fn explanation_names_receiver_group_and_silence() {
     let silenced = format!(" by ann: new disk comes (silence {})\n", id.trim());
     for part in [
         "\n  suppressed, firing since ",
-        "\n    this receiver has no integrations: it notifies nobody\n",
+        "\n    now: db-pager has no integrations\n",
         "goes to receiver db-pager by route {}/{severity=\"critical\"}/{env!=\"dev\",team=~\"db|cache\"}\n",
         "in group {alertname=\"Disk\"} of receiver db-pager, matching alerts in it: 1\n",
         "\n  silenced until ",
@@ -103,9 +103,13 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
     said(&server, &[&["alert", "add", "Disk", "node=a"], &past[..]].concat());
     let shown = said(&server, &["alert", "explain", "Disk", "node=a"]);
     assert!(shown.starts_with("no such alert"), "{shown}");
-    assert!(
-        shown.contains("\n  receiver web, group {}:{alertname=\"Disk\"}\n    webhook: sent at ")
-    );
+    assert!(shown.contains("node=\"a\"\n  web was notified "), "{shown}");
+    assert!(shown.contains("; web (webhook 2) is failing (since "), "{shown}");
+
+    for matchers in [&["node=b"][..], &["Disk", "node=b"]] {
+        let shown = said(&server, &[&["alert", "explain"], matchers].concat());
+        assert_eq!(shown, "no such alert: it was never sent, or it is resolved\n");
+    }
 }
 
 #[test]
