@@ -7,8 +7,6 @@ use clap::Command;
 use rustix::fs::Access;
 use tocsin_service::optional;
 
-/// Set by the image.
-const MARKER: &str = "TOCSIN_IN_IMAGE";
 const DATA: &str = "/data";
 
 /// Changes nothing outside the image. Flags and variables still override the defaults.
@@ -38,7 +36,9 @@ pub(crate) fn has_unused_data_mount(storage: &Path) -> bool {
 
 /// The text of `/proc/self/mountinfo`; `None` outside the image.
 fn mounts() -> Option<String> {
-    std::env::var_os(MARKER)?;
+    if !tocsin_service::host::is_in_image() {
+        return None;
+    }
 
     let mounts = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
     Some(String::from_utf8_lossy(&mounts).into_owned())

@@ -30,6 +30,12 @@ pub fn reserve_threads() {
     }
 }
 
+/// Whether the process runs in Tocsin's container image, which sets this variable.
+#[must_use]
+pub fn is_in_image() -> bool {
+    std::env::var_os("TOCSIN_IN_IMAGE").is_some()
+}
+
 /// Monotonic time since boot. It includes the time for which the machine was suspended.
 #[must_use]
 pub fn uptime() -> Duration {

@@ -283,9 +283,11 @@ impl Service<Uri> for Dial {
     }
 
     fn call(&mut self, to: Uri) -> Self::Future {
+        let via = if self.proxies.intercept(&to).is_some() { "proxy: " } else { "" };
         let dial = self.clone().dial(to);
-        Box::pin(async {
-            let late = |_| format!("no connection within {CONNECT_TIMEOUT:?}");
+
+        Box::pin(async move {
+            let late = |_| format!("{via}no connection within {CONNECT_TIMEOUT:?}");
             tokio::time::timeout(CONNECT_TIMEOUT, dial).await.map_err(late)?
         })
     }
@@ -308,6 +310,10 @@ impl Service<Uri> for ProxyConnection {
     }
 }
 
+/// Marks a response that a forwarding proxy has passed on, or has made itself.
+#[derive(Clone, Copy)]
+pub(super) struct Forwarded;
+
 /// An open connection.
 struct OpenConnection {
     io: TokioIo<Wire>,
@@ -320,6 +326,7 @@ struct OpenConnection {
 impl Connection for OpenConnection {
     fn connected(&self) -> Connected {
         let connected = Connected::new().proxy(self.is_forwarded);
+        let connected = if self.is_forwarded { connected.extra(Forwarded) } else { connected };
         if self.is_http2 { connected.negotiated_h2() } else { connected }
     }
 }

@@ -139,6 +139,13 @@ impl Deny {
     }
 }
 
+/// Whether the address may have been meant for the host, but has led into Tocsin's own image.
+fn is_own_container(address: &SocketAddr, error: &std::io::Error) -> bool {
+    error.kind() == std::io::ErrorKind::ConnectionRefused
+        && address.ip().is_loopback()
+        && tocsin_service::host::is_in_image()
+}
+
 /// Connects to the first of these addresses that answers.
 async fn dial(addresses: &[SocketAddr], limit: Duration) -> std::io::Result<TcpStream> {
     let share = limit / u32::try_from(addresses.len().max(1)).unwrap_or(1);
@@ -149,6 +156,10 @@ async fn dial(addresses: &[SocketAddr], limit: Duration) -> std::io::Result<TcpS
                 stream.set_nodelay(true)?;
                 notice_silence(&stream)?;
                 return Ok(stream);
+            }
+            Ok(Err(error)) if is_own_container(address, &error) => {
+                let text = "connection refused: a loopback address is the container itself";
+                last = std::io::Error::new(error.kind(), text);
             }
             Ok(Err(error)) => last = error,
             Err(elapsed) => last = elapsed.into(),

@@ -16,6 +16,7 @@ use tocsin_core::time;
 use tocsin_service::clock::{Clock as _, SystemClock};
 use url::{Position, Url};
 
+use super::connect::Forwarded;
 use super::redirect::BodyDropped;
 use super::{BoxError, FailureReason, SendError, secret_header};
 
@@ -99,6 +100,8 @@ pub struct Answer {
     pub(crate) headers: HeaderMap,
     /// Set if this is the answer to a redirected request that lacked the body.
     pub(crate) body_dropped: Option<BodyDropped>,
+    /// Whether the response has come through a proxy that may have made it.
+    pub(crate) is_forwarded: bool,
     /// `Content-Type` as sent, or empty.
     pub(crate) content_type: String,
     /// The wait that `Retry-After` asks for.
@@ -155,6 +158,7 @@ impl Answer {
             status,
             headers: head.headers,
             body_dropped: head.extensions.get().copied(),
+            is_forwarded: head.extensions.get::<Forwarded>().is_some(),
             content_type,
             retry_after,
             body: Vec::new(),
@@ -216,8 +220,10 @@ impl Answer {
         let problem = if self.success() { "cannot parse the response with" } else { "unexpected" };
         let detail = if detail.is_empty() { &self.text() } else { detail };
         let separator = if detail.is_empty() { "" } else { ": " };
+        let may_be_proxy = self.is_forwarded && matches!(self.status, 403 | 500..);
+        let via = if may_be_proxy { " through the proxy" } else { "" };
 
-        format!("{problem} status code {}{separator}{detail}", self.status)
+        format!("{problem} status code {}{via}{separator}{detail}", self.status)
     }
 }
 

@@ -5,12 +5,17 @@ const CONNECTION: &str = "Check the host and port in the receiver's URL or `smar
     the service runs and the nodes may connect to it.";
 const UNUSED_PROXY: &str = "The node has proxy variables, which it uses only with \
     `proxy_from_environment: true` in `http_config`.";
-const PROXY: &str = "Check `proxy_url` and its credentials, and that the proxy allows this host.";
+const PROXY: &str = "Check `proxy_url` and its credentials, and that the proxy allows and reaches \
+    this host. `no_proxy` exempts a host.";
 const TLS: &str = "Correct `tls_config`: `ca_file` for a private authority, `server_name` for \
     another name, `cert_file` if the server asks for one. Check that the port uses TLS.";
 const LOGIN: &str = "Renew the receiver's key or token, or the credentials in `http_config`.";
 const SMTP_LOGIN: &str =
     "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.";
+const SMTP_TOKEN: &str = "Correct or renew the user's OAuth2 settings in the file of \
+    `--receivers.smtp-oauth2-file`.";
+const CONTAINER: &str = "Use the name or address of the host or of the other container in the \
+    receiver's URL or `smarthost`.";
 const JIRA_SEARCH: &str = "Jira Cloud has removed this search. Set `api_type: cloud`.";
 const RATE_LIMIT: &str =
     "Send fewer messages: use fewer labels in `group_by`, or a longer `group_interval`.";
@@ -21,7 +26,7 @@ const SERVICE: &str = "Check the service behind the receiver. A slow one needs a
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 21] = [
+const BY_TEXT: [(&[&str], &str); 23] = [
     (
         &["no address in"],
         "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
@@ -33,6 +38,7 @@ const BY_TEXT: [(&[&str], &str); 21] = [
     ),
     (&["--receivers.deny-cidr"], "Use another address, or narrow `--receivers.deny-cidr`."),
     (&["proxy: "], PROXY),
+    (&["the container itself"], CONTAINER),
     (&["helo", "ehlo"], "Set `smtp_hello` to a name that the mail server accepts for this host."),
     (
         &["does not advertise starttls"],
@@ -64,7 +70,8 @@ const BY_TEXT: [(&[&str], &str); 21] = [
          offers one of them, or remove `smtp_auth_username` if the server needs no login. CRAM-MD5 \
          needs `smtp_auth_secret`, and XOAUTH2 needs `--receivers.smtp-oauth2-file`.",
     ),
-    (&[" auth: ", "authentication required"], SMTP_LOGIN),
+    (&["xoauth2 auth: "], SMTP_TOKEN),
+    (&[" auth: ", "authentication required", ": 530 "], SMTP_LOGIN),
     (&["oauth2", "invalid_auth", "not_authed", "token_", "credentials", "login"], LOGIN),
     (
         &["send rcpt", "send mail command"],
@@ -81,6 +88,10 @@ pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
     // The body of a response may hold any words, so its status decides.
     let status = error.split_once("status code ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
     let remedy = match status {
+        Some(400..=499) if error.starts_with("xoauth2 auth: ") => SMTP_TOKEN,
+        Some(status) if error.contains(&format!("status code {status} through the proxy")) => {
+            return format!("{PROXY} If the response is the service's own: {}", by_status(status));
+        }
         Some(400) if error.starts_with("oauth2") || error.contains("invalid routing key") => LOGIN,
         Some(410) if error.contains("/search/jql") => JIRA_SEARCH,
         Some(429) if error.starts_with("pushover's quota") => QUOTA,
@@ -160,6 +171,10 @@ mod tests {
 
         let proxied = closed.replace("}]", ", http_config: {proxy_url: 'http://127.0.0.1:1'}}]");
         assert_eq!(remedy(notifier(&proxied), true).await, PROXY);
+
+        let proxy = Server::start([Reply::text(503, "")]);
+        let forwarded = closed.replace("}]", ", http_config: {proxy_url: URL}}]");
+        assert!(remedy(proxy.notifier(&forwarded), false).await.starts_with(PROXY));
     }
 
     #[tokio::test]
@@ -186,6 +201,10 @@ mod tests {
             ("PLAIN auth: 454 Too many login attempts", "`smtp_auth_password`"),
             ("unexpected status code 400: Invalid routing key", "key or token"),
             ("Pushover's quota is spent: unexpected status code 429", "next month"),
+            ("send MAIL command: 530 5.7.1 Authorization required", "`smtp_auth_username`"),
+            ("XOAUTH2 auth: oauth2 token: unexpected status code 401", "smtp-oauth2-file"),
+            ("XOAUTH2 auth: 535 5.7.3 Authentication unsuccessful", "smtp-oauth2-file"),
+            ("connection refused: a loopback address is the container itself", "other container"),
             ("unexpected status code 413", "`max_alerts`"),
             ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),

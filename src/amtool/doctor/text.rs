@@ -6,10 +6,13 @@ use tocsin_service::health::{Finding, Flow, Member, arrivals, headline};
 use super::fetch::Diagnosis;
 use crate::amtool::table::{Style, Table};
 
+/// The width if the output is no terminal.
 const WIDTH: usize = 100;
 
 pub(super) fn render(Diagnosis { source, report }: &Diagnosis) -> String {
     let mut paragraphs = Vec::new();
+    let terminal = terminal_width();
+    let width = terminal.unwrap_or(WIDTH);
 
     if let Some(node) = report.reporter() {
         paragraphs.push(format!("Report of node {} at {source}\n", node.display_name));
@@ -26,10 +29,12 @@ pub(super) fn render(Diagnosis { source, report }: &Diagnosis) -> String {
     }
     if let Some(text) = arrivals::sentence(&report.members, SystemClock.now()) {
         // A line break in a node's name must not start a line that poses as a verdict.
-        paragraphs.push(text.replace(char::is_control, " ") + "\n");
+        let text = text.replace(char::is_control, " ");
+        let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
+        paragraphs.push(wrap(first, rest, terminal.unwrap_or(usize::MAX)));
     }
 
-    paragraphs.extend(report.findings.iter().map(finding));
+    paragraphs.extend(report.findings.iter().map(|one| finding(one, width)));
     paragraphs.push(headline(&report.findings) + "\n");
     paragraphs.join("\n")
 }
@@ -45,7 +50,14 @@ fn members(members: &[Member]) -> String {
     table.text(false)
 }
 
-fn finding(finding: &Finding) -> String {
+fn terminal_width() -> Option<usize> {
+    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
+
+    Some(usize::from(size.ws_col)).filter(|columns| *columns > 0)
+}
+
+fn finding(finding: &Finding, width: usize) -> String {
+    let wrap = |label: &str, text: &str| wrap(label, text, width);
     let severity = finding.severity.as_str().to_uppercase();
     let mut text = wrap(&format!("{severity} {}:", finding.code), &finding.summary);
 
@@ -56,12 +68,12 @@ fn finding(finding: &Finding) -> String {
 }
 
 /// Indents all lines after the first, so that a quoted error cannot pose as a verdict.
-fn wrap(label: &str, text: &str) -> String {
+fn wrap(label: &str, text: &str, width: usize) -> String {
     let mut lines = String::new();
     let mut line = label.to_owned();
 
     for word in text.split_whitespace() {
-        if line.len() > label.len() && line.len() + word.len() >= WIDTH {
+        if line.len() > label.len() && line.len() + word.len() >= width {
             lines += &(line + "\n");
             line = " ".repeat(label.len());
         }

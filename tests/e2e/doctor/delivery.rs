@@ -122,3 +122,31 @@ fn a_frozen_node_is_named_through_the_frontend() {
         assert!(text.contains("peer_unreachable"), "{text}");
     }
 }
+
+#[test]
+fn a_loopback_address_in_the_image_gets_a_remedy_that_fits_the_terminal() {
+    let mut site = Site::new(1);
+    site.write(
+        "n0.yml",
+        "route: {receiver: ops, group_wait: 0s}\n\
+         receivers: [{name: ops, webhook_configs: [url: 'http://127.0.0.1:1/s3cret']}]",
+    );
+    site.restart_with(0, &[], &[("TOCSIN_IN_IMAGE", "1")]);
+
+    let port = site.nodes[0].port;
+    fire(port, "Down");
+    site.finds(port, "receiver_failing", "the container itself");
+
+    for (suffix, widths) in [("", 50..=60), ("| cat", 90..=100)] {
+        let output = std::process::Command::new("script")
+            .args(["-qc", &format!("stty cols 60; \"$PROGRAM\" doctor {} {suffix}", url(port))])
+            .arg("/dev/null")
+            .envs([("PROGRAM", env!("CARGO_BIN_EXE_tocsin")), ("SHELL", "/bin/sh")])
+            .output();
+        let text = String::from_utf8(output.expect("script runs").stdout).expect("UTF-8");
+        let widest = text.lines().filter(|line| line.starts_with("  ")).map(str::len).max();
+
+        assert!(widest.is_some_and(|widest| widths.contains(&widest)), "{text}");
+        assert!(!text.contains("s3cret"), "{text}");
+    }
+}

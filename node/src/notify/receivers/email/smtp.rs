@@ -452,7 +452,9 @@ fn choose(offered: &[String], login: &Login) -> Result<Mechanism, SendError> {
 async fn xoauth2(dialogue: &mut Dialogue, user: &str, tokens: &Tokens) -> Result<(), SendError> {
     let what = "XOAUTH2 auth";
     let bearer = tokio::time::timeout(STEP_TIMEOUT, tokens.authorization()).await;
-    let bearer = bearer.map_err(|late| SendError::network("oauth2 token", late))??;
+    let bearer = bearer.unwrap_or_else(|late| Err(SendError::network("oauth2 token", late)));
+    let bearer = bearer.map_err(|error| error.prefixed(what))?;
+
     let answer = [b"user=", user.as_bytes(), b"\x01auth=", bearer.as_bytes(), b"\x01\x01"].concat();
     let answer = STANDARD.encode(answer);
     scrub::note(&answer);
