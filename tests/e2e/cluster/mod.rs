@@ -15,3 +15,4 @@ mod pause;
 mod promises;
 mod teams;
 mod told_once;
+mod views;
