@@ -207,6 +207,7 @@ fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
     let page = http::get(server.port, &format!("/alerts/{fingerprint}")).expect("answers").body;
     assert!(page.contains("<p>Notifies team-lead <time "), "{page}");
     assert!(page.contains(">in 29 min</time> unless somebody acknowledges it.</p>"), "{page}");
+    assert!(server.get("/alerts").contains("escalates to team-lead <time "));
 
     said(&server, &["alert", "ack", "Disk", "--author=ann", "--comment=new disk"]);
     let shown = said(&server, &["alert", "explain", "Disk"]);

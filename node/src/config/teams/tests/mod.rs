@@ -357,7 +357,7 @@ fn a_stored_version_with_a_foreign_path_runs_without_opening_it() {
 }
 
 #[test]
-fn the_file_that_has_grown_is_blamed_and_not_the_largest_level_2() {
+fn the_file_that_has_grown_is_blamed_and_not_the_largest() {
     let large = |routes: usize| {
         let names = Vec::from_iter((0..1000).map(|number| format!("l{number}"))).join(",");
         let routes = "{continue: true, group_by: *a},".repeat(routes);
