@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use hashbrown::HashSet;
 use tocsin_core::history::OUTCOME_UNKNOWN;
+use tocsin_core::label::Fingerprint;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
 use tocsin_service::health::{Code, Finding, listed};
@@ -111,13 +113,13 @@ fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> St
 /// How many owed alerts a fallback has, and how many it has not. Each sentence ends with a space.
 fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
     let mut fallbacks = BTreeSet::new();
-    let mut taken = 0;
-    let mut all = 0;
+    let mut taken = HashSet::<Fingerprint>::new();
+    let mut all = HashSet::<Fingerprint>::new();
     for one in owed {
-        all += one.alerts;
+        all.extend(&one.alerts);
         if let Some((name, alerts)) = &one.fallback {
             fallbacks.insert(&**name);
-            taken += alerts;
+            taken.extend(alerts);
         }
     }
 
@@ -128,7 +130,7 @@ fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
         1 => format!("1 alert is {state}. "),
         _ => format!("{count} alerts are {state}. "),
     };
-    sentence(all - taken, "not delivered") + &sentence(taken, &instead)
+    sentence(all.difference(&taken).count(), "not delivered") + &sentence(taken.len(), &instead)
 }
 
 fn remedy(failing: &Failing) -> String {

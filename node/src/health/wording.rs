@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use tocsin_core::time;
+use tocsin_core::timeline::MutedBy;
 
 use super::{called, cause};
 use crate::engine::{Delivery, DeliveryState, Handle, Mute, Target};
 
 /// A text with times, which the web UI shows in the reader's zone.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Default)]
 pub(crate) struct Phrase(pub(crate) Vec<Piece>);
 
-#[derive(Clone, PartialEq)]
 pub(crate) enum Piece {
     Text(String),
     /// Such as `2026-11-24 14:05:12 UTC`.
@@ -90,14 +90,16 @@ pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> Phrase {
         }
     }
 
+    // Integrations in the same state share a clause.
+    let mut explained = BTreeSet::new();
     for delivery in deliveries.iter().filter(|one| !matches!(one.state, DeliveryState::Delivered)) {
-        let clause = subject(delivery, deliveries).then(condition(engine, delivery).0);
-        if !clauses.contains(&clause) {
-            clauses.push(clause);
+        let subject = subject(delivery, deliveries);
+        if explained.insert((subject.clone(), delivery.state.name())) {
+            clauses.push(Phrase::new(subject).then(condition(engine, delivery).0));
         }
     }
     if clauses.is_empty() {
-        clauses.push(Phrase::new("the alert is in no group"));
+        clauses.push(Phrase::new("no group holds the alert"));
     }
 
     let lead = Phrase::new(if named.is_empty() { "Nobody has been notified: " } else { "" });
@@ -106,7 +108,7 @@ pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> Phrase {
 }
 
 /// The words before a [`condition`] in a sentence.
-fn subject(delivery: &Delivery, all: &[Delivery]) -> Phrase {
+fn subject(delivery: &Delivery, all: &[Delivery]) -> String {
     let target = &delivery.target;
     let mut name = recipient(target);
 
@@ -117,14 +119,14 @@ fn subject(delivery: &Delivery, all: &[Delivery]) -> Phrase {
         name = format!("{name} ({})", target.integration);
     }
 
-    Phrase::new(match delivery.state {
+    match delivery.state {
         _ if is_about_receiver(delivery) => format!("{name} "),
         DeliveryState::Held | DeliveryState::Muted(Mute::Inhibition(_) | Mute::Silence(_)) => {
             "the alert is ".to_owned()
         }
-        DeliveryState::Resolved => format!("for {name}, the alert "),
+        DeliveryState::Resolved(_) => format!("for {name}, the alert "),
         _ => format!("for {name}, the alert is "),
-    })
+    }
 }
 
 fn is_about_receiver(delivery: &Delivery) -> bool {
@@ -153,9 +155,21 @@ pub(super) fn condition(engine: &Handle, delivery: &Delivery) -> Phrase {
             Phrase::new("held: it has expired, but resends may have been missed")
         }
         DeliveryState::Muted(mute) => muted(engine, mute),
-        DeliveryState::Resolved => Phrase::new("resolved without a notification"),
+        DeliveryState::Resolved(mute) => Phrase::new(resolved(mute.as_deref())),
         DeliveryState::NoIntegration => Phrase::new("has no integrations"),
     }
+}
+
+fn resolved(mute: Option<&MutedBy>) -> String {
+    let cause = match mute {
+        None => return "resolved without a confirmed notification".to_owned(),
+        Some(mute) if mute.is_acknowledgement() => "acknowledged".to_owned(),
+        Some(MutedBy::Inhibition(source)) => format!("inhibited by {source}"),
+        Some(MutedBy::During(names)) => format!("muted during {names}"),
+        Some(MutedBy::Outside(names)) => format!("muted outside {names}"),
+        Some(MutedBy::Silence { .. }) => "silenced".to_owned(),
+    };
+    format!("resolved while it was {cause}")
 }
 
 fn muted(engine: &Handle, mute: &Mute) -> Phrase {

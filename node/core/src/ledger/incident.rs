@@ -79,16 +79,17 @@ impl Ledger {
     }
 
     /// When a confirmed message last listed the alert as firing. A message from before `since`
-    /// counts only while the receiver still knows the alert.
+    /// counts only if the receiver has not seen the alert end, as after a flap between two flushes.
     #[must_use]
     pub fn notified_at(&self, hash: AlertHash, since: Timestamp) -> Option<Timestamp> {
         let sent = self.sent.as_ref()?;
         let row = self.rows.get(&hash)?;
-        if row.is_known() || (self.is_in_incident(hash) && sent.at >= since) {
+        if row.is_known() || self.is_in_incident(hash) {
             return Some(sent.at);
         }
 
         // An attempt with an unknown outcome moves `opened` too, but leaves `told` alone.
+        let since = if row.is_open() { Timestamp::UNIX_EPOCH } else { since };
         let is_confirmed = row.told > Moment::NEVER && self.has_notified(hash, since);
         is_confirmed.then(|| row.opened.time())
     }

@@ -12,7 +12,8 @@ use tocsin_core::time;
 use tocsin_service::health::Flow;
 
 use super::deliveries::DeliveryReader;
-use super::deliveries::state::{Delivery, DeliveryState};
+use super::deliveries::state::{Delivery, DeliveryState, Target};
+use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::history::Failing;
@@ -33,17 +34,20 @@ pub(crate) struct Backlog {
 /// The unmuted alerts that are owed to one integration.
 #[derive(Default)]
 pub(crate) struct Undelivered {
-    pub(crate) alerts: usize,
+    pub(crate) alerts: Vec<Fingerprint>,
+    /// Further alerts, of which only a repeat fails.
+    repeats: Vec<Fingerprint>,
     /// The failure that keeps some of the alerts back, even if other groups are delivered.
     pub(crate) failing: Option<Arc<Failing>>,
     /// The late notification that has been due for longest.
     pub(crate) late: Option<Delivery>,
-    /// The fallback that has been notified instead, and of how many of the alerts.
-    pub(crate) fallback: Option<(Box<str>, usize)>,
+    /// The fallback that has been notified instead, and of which of all these alerts.
+    pub(crate) fallback: Option<(Box<str>, Vec<Fingerprint>)>,
 }
 
 impl Shared {
     pub(in crate::engine) fn backlog(&self) -> Backlog {
+        let active = self.active.load_full();
         let mut reader = DeliveryReader::new(self);
         let mut census = Census {
             shared: self,
@@ -51,6 +55,7 @@ impl Shared {
             coverage: self.coverage(),
             pending: HashSet::new(),
             failing: HashSet::new(),
+            at_fallbacks: active.fallbacks().map(|one| (&*one.receiver, HashSet::new())).collect(),
             backlog: Backlog::default(),
         };
 
@@ -59,6 +64,7 @@ impl Shared {
             census.add_group(&reader.of_group(id, None));
         }
 
+        census.add_fallbacks(&active);
         census.backlog.flow.pending = census.pending.difference(&census.failing).count() as u64;
         census.backlog.flow.failing = census.failing.len() as u64;
         census.backlog
@@ -72,6 +78,8 @@ struct Census<'a> {
     /// These are sets, since an alert may be in several groups.
     pending: HashSet<Fingerprint>,
     failing: HashSet<Fingerprint>,
+    /// The alerts of which each fallback receiver has been notified, also by a route of its own.
+    at_fallbacks: HashMap<&'a str, HashSet<Fingerprint>>,
     backlog: Backlog,
 }
 
@@ -88,18 +96,29 @@ impl Census<'_> {
         let waits = |one: &&Delivery| matches!(one.state, DeliveryState::Waiting { .. });
         self.pending.extend(deliveries.iter().filter(waits).map(|one| one.alert));
 
-        let notified = deliveries.iter().filter(|one| one.notified_at.is_some());
-        let fallbacks =
-            notified.filter_map(|one| Some((one.alert, one.target.fallback.as_deref()?)));
-        let fallbacks = HashMap::from_iter(fallbacks);
-
         for same in deliveries.chunk_by(|one, next| Arc::ptr_eq(&one.target, &next.target)) {
-            self.add_owed(same, &fallbacks);
+            self.add_notified(same);
+            self.add_owed(same);
         }
     }
 
-    /// Adds the deliveries of one integration. `fallbacks` names who has each alert instead.
-    fn add_owed(&mut self, deliveries: &[Delivery], fallbacks: &HashMap<Fingerprint, &str>) {
+    /// `deliveries` are those of one integration.
+    fn add_notified(&mut self, deliveries: &[Delivery]) {
+        let target = &deliveries[0].target;
+        let notified = deliveries.iter().filter(|one| one.notified_at.is_some());
+
+        let recipient = target.fallback.as_deref().unwrap_or(&target.receiver);
+        if let Some(alerts) = self.at_fallbacks.get_mut(recipient) {
+            alerts.extend(notified.clone().map(|one| one.alert));
+        }
+
+        if target.failure.is_some() && target.fallback.is_none() {
+            let failing = notified.filter(|one| matches!(one.state, DeliveryState::Failing(_)));
+            self.undelivered(target).repeats.extend(failing.map(|one| one.alert));
+        }
+    }
+
+    fn add_owed(&mut self, deliveries: &[Delivery]) {
         let owed = deliveries.iter().filter(|one| one.due_since.is_some());
         let Some(oldest) = owed.clone().min_by_key(|one| one.due_since) else { return };
         let target = &oldest.target;
@@ -112,15 +131,29 @@ impl Census<'_> {
 
         let late =
             oldest.due_since.is_some_and(|since| self.is_late(since)).then(|| oldest.clone());
-        let names = (target.receiver.to_string(), target.integration.clone());
-        let all = self.backlog.undelivered.entry(names).or_default();
+        let all = self.undelivered(target);
         let failures = all.failing.take().into_iter().chain(target.failure.clone());
 
-        all.alerts += alerts.clone().count();
+        all.alerts.extend(alerts);
         all.failing = failures.min_by_key(|one| one.since);
         all.late = all.late.take().into_iter().chain(late).min_by_key(|one| one.due_since);
-        for name in alerts.filter_map(|alert| fallbacks.get(&alert)) {
-            all.fallback.get_or_insert_with(|| (Box::from(*name), 0)).1 += 1;
+    }
+
+    fn undelivered(&mut self, target: &Target) -> &mut Undelivered {
+        let names = (target.receiver.to_string(), target.integration.clone());
+
+        self.backlog.undelivered.entry(names).or_default()
+    }
+
+    fn add_fallbacks(&mut self, active: &ActiveConfig) {
+        for ((receiver, _), owed) in &mut self.backlog.undelivered {
+            let fallback = active.integrations(receiver).iter().find(|one| one.is_fallback());
+            let Some(name) = fallback.map(|one| &one.receiver) else { continue };
+
+            let notified = &self.at_fallbacks[&**name];
+            let all = owed.alerts.iter().chain(&owed.repeats).copied();
+            let taken = Vec::from_iter(all.filter(|alert| notified.contains(alert)));
+            owed.fallback = (!taken.is_empty()).then(|| (name.clone(), taken));
         }
     }
 

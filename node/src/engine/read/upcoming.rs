@@ -39,7 +39,8 @@ impl Shared {
 /// `deliveries` are those of one alert in one group.
 fn upcoming(deliveries: &[Delivery]) -> Option<UpcomingNotification> {
     let mut own = deliveries.iter().filter(|one| one.target.fallback.is_none());
-    let Delivery { alert, target, due_at, .. } = own.clone().find(|one| one.due_at.is_some())?;
+    let awaits_flush = own.clone().all(|one| one.due_at.is_some());
+    let Delivery { alert, target, due_at, .. } = deliveries.first().filter(|_| awaits_flush)?;
 
     Some(UpcomingNotification {
         alert: *alert,

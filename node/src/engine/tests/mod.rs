@@ -3,6 +3,7 @@
 mod cluster;
 mod day;
 mod debts;
+mod deliveries;
 mod details;
 mod ends;
 mod escalation;

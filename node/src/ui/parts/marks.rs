@@ -62,7 +62,8 @@ fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) ->
         |one: &Delivery| matches!(one.state, DeliveryState::Muted(_) | DeliveryState::Held);
 
     // The mark says so if it speaks for only some of the alerts, as a fallback's mark may.
-    let alike = part.iter().filter(is_current).filter(|one| order(one) == order(&worst));
+    let class = |one: &Delivery| (is_muted(one), one.notified_at.map(|_| one.state.rank()));
+    let alike = part.iter().filter(is_current).filter(|one| class(one) == class(worst));
     let all = group.iter().filter(is_current).filter(|one| is_muted(worst) || !is_muted(one));
     let is_whole = alike.clone().count() == all.clone().count();
     let share = (!is_whole).then(|| (count_alerts(alike), count_alerts(all)));

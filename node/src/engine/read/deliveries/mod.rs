@@ -183,7 +183,7 @@ impl Standing {
         // No flush makes an alert owed to a fallback.
         let awaits_flush = !is_fallback && due_since.is_none() && !ledger.knows(member.hash);
         let state = match self.state(member, due_since, awaits_flush) {
-            DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved,
+            DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved(None),
             DeliveryState::Delivered if self.is_dry_run => DeliveryState::DryRun,
             state => state,
         };
@@ -218,9 +218,10 @@ impl Standing {
 
         match member.status {
             Status::Firing if awaits_flush => DeliveryState::Waiting { until: member.due_at },
-            Status::Firing => self.failing_repeat().unwrap_or(DeliveryState::Delivered),
             Status::Held(_) => DeliveryState::Held,
-            Status::Resolved(_) => DeliveryState::Delivered,
+            Status::Firing | Status::Resolved(_) => {
+                self.failing_update(member).unwrap_or(DeliveryState::Delivered)
+            }
         }
     }
 
@@ -244,10 +245,12 @@ impl Standing {
         }
     }
 
-    fn failing_repeat(&self) -> Option<DeliveryState> {
-        let is_repeat = self.ledger.attempt.as_ref()?.reason == Reason::Repeat;
-        let failure = self.target.failure.clone().filter(|_| is_repeat && self.has_own_failure);
+    /// The failure of a repeat or a resolution that lists an alert which the receiver has had.
+    fn failing_update(&self, member: &Member) -> Option<DeliveryState> {
+        let is_update =
+            !matches!(self.ledger.attempt.as_ref()?.reason, Reason::First | Reason::NewAlerts);
+        let fails = is_update && self.has_own_failure && self.ledger.is_open(member.hash);
 
-        failure.map(DeliveryState::Failing)
+        self.target.failure.clone().filter(|_| fails).map(DeliveryState::Failing)
     }
 }

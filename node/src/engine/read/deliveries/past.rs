@@ -34,15 +34,17 @@ impl DeliveryReader<'_> {
         timelines: &[AlertTimeline],
         deliveries: &mut Vec<Delivery>,
     ) {
-        let events = timelines.iter().flat_map(|one| one.timeline.events());
-        let starts = events.filter(|event| event.kind == EventKind::Fired).map(|event| event.at);
-
-        // No flush may have seen the present episode yet.
-        let times = self.shared.tables.alerts.with(alert, |alert| alert.times());
-        let firing = times.filter(|times| !times.is_past_end(self.now));
-        let since = firing.map(|times| times.received_at).or_else(|| starts.max());
+        let since = self.episode_start(alert, timelines);
 
         for timeline in timelines {
+            // The ledger knows better, because it follows an integration through reloads.
+            let mut targets = deliveries.iter().filter(|one| one.fires).map(|one| &one.target);
+            if targets.any(|one| {
+                one.receiver == timeline.receiver && *one.group_key == *timeline.group_key
+            }) {
+                continue;
+            }
+
             let events = timeline.timeline.events().iter().rev();
             for event in events.filter(|event| Some(event.at) >= since) {
                 if let EventKind::Notified { integration, resolved: false } = &event.kind
@@ -51,13 +53,33 @@ impl DeliveryReader<'_> {
                     add(deliveries, alert, self.past_target(timeline, integration), event.at);
                 }
             }
-
-            let has_receiver =
-                deliveries.iter().any(|one| one.target.receiver == timeline.receiver);
-            if firing.is_none() && !has_receiver {
-                deliveries.push(ended(alert, self.past_target(timeline, "")));
-            }
         }
+
+        let has_ended = |one: &&AlertTimeline| {
+            one.timeline.has_ended() && one.timeline.events().last().map(|last| last.at) >= since
+        };
+        if deliveries.is_empty() {
+            deliveries.extend(timelines.iter().filter(has_ended).map(|one| Delivery {
+                state: DeliveryState::Resolved(one.timeline.muted_by().cloned().map(Arc::new)),
+                ..ended(alert, self.past_target(one, ""))
+            }));
+        }
+    }
+
+    /// When the alert last began to fire. A flap that no flush has seen does not count.
+    fn episode_start(&self, alert: Fingerprint, timelines: &[AlertTimeline]) -> Option<Timestamp> {
+        let last = |is_wanted: fn(&EventKind) -> bool| {
+            let events = timelines.iter().flat_map(|one| one.timeline.events());
+            events.filter(|event| is_wanted(&event.kind)).map(|event| event.at).max()
+        };
+        let fired_at = last(|kind| *kind == EventKind::Fired);
+        let ended_at = last(|kind| matches!(kind, EventKind::Ended(_)));
+
+        // The alert may have fired again since the last flush.
+        let times = self.shared.tables.alerts.with(alert, |alert| alert.times());
+        let received_at =
+            times.filter(|one| one.received_at < one.ends_at).map(|one| one.received_at);
+        if fired_at <= ended_at && ended_at < received_at { received_at } else { fired_at }
     }
 
     fn past_target(&self, timeline: &AlertTimeline, integration: &str) -> Target {
@@ -86,7 +108,7 @@ fn add(deliveries: &mut Vec<Delivery>, alert: Fingerprint, target: Target, at: T
 
     let delivery = &mut deliveries[index];
     delivery.notified_at.get_or_insert(at);
-    if matches!(delivery.state, DeliveryState::Resolved) {
+    if matches!(delivery.state, DeliveryState::Resolved(_)) {
         delivery.state = DeliveryState::Delivered;
     }
 }
@@ -95,7 +117,7 @@ fn ended(alert: Fingerprint, target: Target) -> Delivery {
     Delivery {
         alert,
         target: Arc::new(target),
-        state: DeliveryState::Resolved,
+        state: DeliveryState::Resolved(None),
         notified_at: None,
         due_since: None,
         due_at: None,

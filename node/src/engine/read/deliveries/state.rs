@@ -8,6 +8,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, opens_soon};
 use tocsin_core::route::RouteRef;
 use tocsin_core::silence::Silence;
+use tocsin_core::timeline::MutedBy;
 
 use crate::engine::active::ActiveConfig;
 use crate::engine::tables::history::Failing;
@@ -68,8 +69,8 @@ pub(crate) enum DeliveryState {
     /// The alert has expired, but a resend may have been missed.
     Held,
     Muted(Mute),
-    /// The alert has resolved without a notification, and none is owed.
-    Resolved,
+    /// The alert has resolved without a confirmed notification, perhaps during that mute.
+    Resolved(Option<Arc<MutedBy>>),
     NoIntegration,
 }
 
@@ -109,7 +110,7 @@ impl DeliveryState {
             Self::DryRun => "dry_run",
             Self::Held => "held",
             Self::Muted(_) => "muted",
-            Self::Resolved => "resolved",
+            Self::Resolved(_) => "resolved",
             Self::NoIntegration => "no_integration",
         }
     }
@@ -125,7 +126,7 @@ impl DeliveryState {
             Self::Delivered | Self::DryRun => 4,
             Self::Held => 5,
             Self::Muted(_) => 6,
-            Self::Resolved | Self::NoIntegration => 7,
+            Self::Resolved(_) | Self::NoIntegration => 7,
         }
     }
 }
