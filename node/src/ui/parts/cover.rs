@@ -159,7 +159,7 @@ impl ChosenAlerts {
     /// names labels to leave out.
     pub(crate) fn silences(&self, app: &App, rights: &Rights, without: &[&str]) -> Vec<Matchers> {
         let is_exact = !self.is_view && without.iter().all(|name| name.is_empty());
-        if is_exact && let Some(silences) = self.exact_silences(rights) {
+        if is_exact && let Some(silences) = self.exact_silences(app, rights) {
             return silences;
         }
 
@@ -187,7 +187,7 @@ impl ChosenAlerts {
     }
 
     /// Silences for nothing but these alerts; `None` if one form cannot hold them.
-    fn exact_silences(&self, rights: &Rights) -> Option<Vec<Matchers>> {
+    fn exact_silences(&self, app: &App, rights: &Rights) -> Option<Vec<Matchers>> {
         if self.alerts.len() > EXACT_MAX {
             return None;
         }
@@ -205,7 +205,12 @@ impl ChosenAlerts {
 
         let texts = Vec::from_iter(silences.iter().map(ToString::to_string));
         let is_affordable = silence::are_affordable(texts.iter().map(String::as_str));
-        (silences.len() <= SILENCES_MAX && is_affordable).then_some(silences)
+
+        // Half of a configured size stays free for the comment and the other fields.
+        let size_max = app.engine.options().silence_max_size_bytes;
+        let fits = size_max == 0 || texts.iter().all(|text| text.len() <= size_max / 2);
+
+        (silences.len() <= SILENCES_MAX && is_affordable && fits).then_some(silences)
     }
 
     /// `holders` has the label that holds each word in all these alerts.

@@ -62,10 +62,24 @@ impl Scope {
         match self {
             Self::Pod => format!("{names} on any pod{}", pods_in_words(silences)),
             // A recreated submission has a host's silences as its own.
-            Self::Own | Self::Host => host_in_words(silences)
-                .unwrap_or_else(|| format!("{names}{}", in_parentheses(silences, &ENVIRONMENTS))),
+            Self::Own | Self::Host => host_in_words(silences).unwrap_or_else(|| {
+                let subjects = subjects_in_words(silences).unwrap_or_default();
+                format!("{names}{subjects}{}", in_parentheses(silences, &ENVIRONMENTS))
+            }),
         }
     }
+}
+
+/// Such as ` on db-1, db-2`; `None` unless each silence has one subject.
+fn subjects_in_words(silences: &[Matchers]) -> Option<String> {
+    let subjects = silences.iter().map(|matchers| {
+        let fixed = matchers.iter().filter(|one| one.op() == MatchOp::Equal);
+        let labels = Labels::new(fixed.map(|one| (one.name(), one.value()))).without_empty();
+        subject(&labels).map(|(_, value)| value.to_owned())
+    });
+
+    let subjects = subjects.collect::<Option<BTreeSet<_>>>()?;
+    Some(format!(" on {}", listed(subjects.iter().map(String::as_str), NAMES_MAX)))
 }
 
 /// What follows "any pod", such as ` in shop (postgres, prod)`.
@@ -298,6 +312,9 @@ mod tests {
     fn the_name_of_other_linked_silences_has_their_environment() {
         let part = |name| equal(vec![("alertname", name), ("cluster", "prod")]).collect();
         assert_eq!(Scope::Own.in_words(&[part("A"), part("B")]), "A, B (prod)");
+
+        let part = |host| equal(vec![("alertname", "A"), ("host", host)]).collect();
+        assert_eq!(Scope::Own.in_words(&[part("db-1"), part("db-2")]), "A on db-1, db-2");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The values of the form's fields, and how they are read from a post.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::silence::rules::SilenceRule;
@@ -203,6 +205,9 @@ pub(super) fn read(
     let lists = form.further.iter().chain(wider).map(String::as_str);
     if silence::are_affordable(lists.chain(form.rows.iter().filter_map(pasted))) {
         read_pasted(&mut form, mode);
+        if let Some(name) = remove.and_then(|index| sent.all("name").nth(index)) {
+            remove_from_parts(&mut form, name.trim(), mode);
+        }
     } else {
         form.further.clear();
         form.wider.clear();
@@ -227,6 +232,25 @@ pub(super) fn read(
     }
     follow(&mut form, current, now);
     form
+}
+
+/// The parts for ticked alerts all have the same labels, so a removed label leaves every part.
+fn remove_from_parts(form: &mut SilenceForm, name: &str, mode: Mode) {
+    let is_ticked =
+        !form.chosen.is_empty() && Query::parse(&form.chosen).all("view").next().is_none();
+    if !is_ticked || form.filled().any(|row| row.name == name) {
+        return;
+    }
+
+    let first: Matchers = form.filled().filter_map(compile).collect();
+    let mut seen = BTreeSet::from([first.to_string()]);
+    form.further.retain_mut(|text| {
+        if let Ok(mut parsed) = parse_matchers(text, mode) {
+            parsed.value.0.retain(|matcher| matcher.name() != name);
+            *text = parsed.value.to_string();
+        }
+        seen.insert(text.clone())
+    });
 }
 
 /// The text of a row that has whole matchers in one field, and nothing in the other.

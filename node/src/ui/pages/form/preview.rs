@@ -198,7 +198,11 @@ fn own_label(app: &App, chosen: &[Labels], own: &ScopePreview) -> String {
             let stored = || app.engine.timelines_of(fingerprint).last().map(place::stored_title);
 
             let title = title.or_else(stored).filter(|title| !title.is_empty());
-            format!("Only {}", title.as_deref().unwrap_or("this alert"))
+            let title = title.as_deref().unwrap_or("this alert");
+            match others_in_words(chosen, own) {
+                None => format!("Only {title}"),
+                Some(others) => format!("{title}, and alerts with {others}"),
+            }
         }
         ([_, _, ..], _) if chosen.iter().all(is_covered) => match others_in_words(chosen, own) {
             None => format!("Only these {}", chosen_in_words(chosen)),

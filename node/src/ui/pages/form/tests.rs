@@ -31,6 +31,15 @@ fn further_silences_with_too_many_expressions_are_not_compiled() {
 }
 
 #[test]
+fn a_removed_label_leaves_every_part_for_ticked_alerts() {
+    let rows = "length=1h&name=host&op=%3D&value=a&name=disk&op=%3D&value=1&remove=1";
+    let parts = "also=host%3Db,disk%3D2&also=host%3Da,disk%3D3";
+
+    assert_eq!(sent(&format!("{rows}&{parts}&chosen=alert%3D1")).further, [r#"{host="b"}"#]);
+    assert_eq!(sent(&format!("{rows}&{parts}&chosen=view%3D")).further.len(), 2);
+}
+
+#[test]
 fn what_was_touched_moves_the_other() {
     let shown = "starts=&was_ends=2026-11-24T16:00&was_length=2h&by=length";
     let end = |text: &str| sent(&format!("{shown}&{text}")).end_at.unwrap().to_string();
