@@ -148,6 +148,11 @@ impl Ledger {
         self.rows.get(&hash).is_some_and(Row::is_known)
     }
 
+    /// All alerts that the ledger [knows](Self::knows).
+    pub fn known(&self) -> impl Iterator<Item = AlertHash> {
+        self.rows.iter().filter(|(_, row)| row.is_known()).map(|(hash, _)| *hash)
+    }
+
     /// Whether firing was due for the alert and has not been delivered.
     #[must_use]
     pub fn owes(&self, hash: AlertHash) -> bool {

@@ -23,6 +23,7 @@ impl From<Timestamp> for PackedTime {
 
 impl PackedTime {
     /// The timestamp.
+    #[inline]
     #[must_use]
     pub fn get(self) -> Timestamp {
         let seconds = i64::from(self.high) << 32 | i64::from(self.low);

@@ -21,6 +21,7 @@ use crate::engine::read::deliveries::state::Delivery;
 use crate::engine::read::known::LastFired;
 use crate::engine::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use crate::engine::read::upcoming::UpcomingNotification;
+use crate::engine::tables::alerts::AlertRef;
 use crate::engine::write::heartbeats;
 use crate::engine::write::ingest::{self, Posted};
 
@@ -91,6 +92,11 @@ impl Handle {
         mut visit: impl FnMut(&AlertView<'_>),
     ) {
         query::each_wanted(&self.shared, query, alerts, &mut visit);
+    }
+
+    /// Reads alerts without their status, which costs more than their labels.
+    pub(crate) fn each_stored(&self, alerts: &[Fingerprint], visit: impl FnMut(AlertRef<'_>)) {
+        self.shared.tables.alerts.each(alerts, visit);
     }
 
     /// The first `max` of the alerts in the order of notifications; those that no longer exist are left out.

@@ -12,7 +12,7 @@ use tocsin_go::regex::quote_meta;
 use super::when::{When, span};
 use super::{link, place, submission};
 use crate::app::HttpRequest;
-use crate::engine::{AlertQuery, AlertView, Handle};
+use crate::engine::{AlertView, Handle};
 use crate::message::{SUMMARY_NAMES, is_internal, severity_rank};
 
 const CHIP_MAX_CHARS: usize = 500;
@@ -367,8 +367,8 @@ pub(crate) fn take_shared(
         if shared.is_empty() {
             break;
         }
-        engine.each_wanted(&AlertQuery::default(), part, |view| {
-            shared.retain(|chip| view.alert.label(&chip.name) == chip.value);
+        engine.each_stored(part, |alert| {
+            shared.retain(|chip| alert.label(&chip.name) == chip.value);
         });
     }
     for row in rows {

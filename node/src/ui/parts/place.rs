@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use tocsin_core::label::Fingerprint;
 
 use super::labels::Chip;
-use crate::engine::{AlertQuery, AlertTimeline, AlertView, Handle};
+use crate::engine::{AlertTimeline, AlertView, Handle};
 use crate::message::cut::listed;
 use crate::message::{ENVIRONMENTS, Kv, Relevance, naming};
 
@@ -41,16 +41,14 @@ pub(crate) fn environment_of<'a>(
 /// A chip for each environment label in which the alerts differ, with the label's first values.
 pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
     let mut values = ENVIRONMENTS.map(|_| BTreeSet::<String>::new());
-    for part in alerts.chunks(256) {
-        engine.each_wanted(&AlertQuery::default(), part, |view| {
-            for (name, values) in ENVIRONMENTS.iter().zip(&mut values) {
-                let value = view.alert.label(name);
-                if !values.contains(value) {
-                    values.insert(value.to_owned());
-                }
+    engine.each_stored(alerts, |alert| {
+        for (name, values) in ENVIRONMENTS.iter().zip(&mut values) {
+            let value = alert.label(name);
+            if !values.contains(value) {
+                values.insert(value.to_owned());
             }
-        });
-    }
+        }
+    });
 
     let mixed = ENVIRONMENTS.into_iter().zip(values).filter(|(_, values)| values.len() > 1);
     let chip = |(name, mut values): (&str, BTreeSet<String>)| {

@@ -367,9 +367,9 @@ impl LabelCounts {
         let step = alerts.len().div_ceil(SAMPLED_MAX).max(1);
         let sample = Vec::from_iter(alerts.iter().copied().step_by(step));
         let mut counts = Self::default();
-        app.engine.each_wanted(&AlertQuery::default(), &sample, |view| {
+        app.engine.each_stored(&sample, |alert| {
             counts.alerts += 1;
-            for (name, value) in view.alert.labels() {
+            for (name, value) in alert.labels() {
                 if counts.values.len() < COUNTED_MAX || counts.values.contains_key(name) {
                     counts.values.entry_ref(name).or_default().add(value);
                 }

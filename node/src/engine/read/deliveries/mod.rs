@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::group::GroupId;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::{Reason, integration_name};
@@ -97,9 +97,9 @@ impl<'a> DeliveryReader<'a> {
             standings.push(Standing { target: Arc::new(group.target()), ..Standing::default() });
         }
 
-        let is_news = |hash| {
+        let is_news = |hash: AlertHash| {
             let mut own = standings.iter().filter(|one| one.target.fallback.is_none());
-            own.any(|one| !one.ledger.knows(hash))
+            own.any(|one| !one.known.contains(&hash))
         };
         let members = self.members(&group, &alerts, hours.as_ref(), is_news);
 
@@ -147,6 +147,7 @@ impl<'a> DeliveryReader<'a> {
         Standing {
             target: Arc::new(target),
             sender: sender.map(Arc::from),
+            known: ledger.known().collect(),
             ledger,
             has_own_failure,
             group_interval: group.route.group_interval,
@@ -161,6 +162,8 @@ impl<'a> DeliveryReader<'a> {
 struct Standing {
     target: Arc<Target>,
     ledger: Ledger,
+    /// The delivered alerts. Searching the ledger for each of them would slow down a large page.
+    known: HashSet<AlertHash>,
     /// The live node whose request is under way.
     sender: Option<Arc<str>>,
     /// The target's failure is that of this group's own message.
@@ -173,15 +176,20 @@ struct Standing {
 impl Standing {
     fn delivery(&self, member: &Member) -> Option<Delivery> {
         let Self { ledger, target, .. } = self;
-        let due_since = ledger.due_since([member.hash], self.group_interval);
-        let notified_at = ledger.notified_at(member.hash, member.received_at);
+        let is_known = self.known.contains(&member.hash);
+        let due_since = ledger.due_since((!is_known).then_some(member.hash), self.group_interval);
+        let notified_at = match &ledger.sent {
+            Some(sent) if is_known => Some(sent.at),
+            _ => ledger.notified_at(member.hash, member.received_at),
+        };
+
         let is_fallback = target.fallback.is_some();
         if is_fallback && due_since.is_none() && notified_at.is_none() {
             return None;
         }
 
         // No flush makes an alert owed to a fallback.
-        let awaits_flush = !is_fallback && due_since.is_none() && !ledger.knows(member.hash);
+        let awaits_flush = !is_fallback && due_since.is_none() && !is_known;
         let state = match self.state(member, due_since, awaits_flush) {
             DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved(None),
             DeliveryState::Delivered if self.is_dry_run => DeliveryState::DryRun,
