@@ -98,13 +98,14 @@ await test(async (t) => {
   // Behind a proxy that buffers the events, a page still keeps up.
   const buffered = await t.page();
   await buffered.route(/\/events\?/, () => {});
-  await buffered.goto(`${base}/alerts`);
+  // On a slow machine, the storm has posted enough alerts to collapse all groups.
+  await buffered.goto(`${base}/alerts?filter=alertname!%3DPours`);
   await post(base, fresh('BehindProxy'));
   await onceShown(buffered, 'it is listed', () => buffered.locator('.alert:has-text("BehindProxy")').count());
 
   // A label in the heading of an open group is a filter.
   await buffered.locator('.group[open] [data-filter]').first().click();
-  await buffered.waitForURL(/filter=cluster/);
+  await buffered.waitForURL(/filter=.*cluster/);
   await t.close(buffered);
 
   // A half-filled form is left alone, whatever happens.
