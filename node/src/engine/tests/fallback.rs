@@ -1,5 +1,8 @@
 //! What a fallback receiver gets. `sim::tests::fallback` has the timing in a cluster.
 
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
 use super::world::{TestNode, World, hms};
 
 /// Part of every request to the receiver `team`.
@@ -181,4 +184,55 @@ async fn a_rate_limit_starts_no_fallback_while_other_messages_get_through() {
 
     let lines = heard(&world, &node, 2).await;
     assert!(matches!(&lines[..], [line] if line.ends_with("/backup: firing Down/a")), "{lines:?}");
+}
+
+/// A mail server's side of one connection, which rejects the recipient `gone`.
+async fn serve_mail(stream: TcpStream) -> std::io::Result<()> {
+    let (reader, mut writer) = stream.into_split();
+    let mut lines = BufReader::new(reader).lines();
+    writer.write_all(b"220 ready\r\n").await?;
+
+    while let Some(line) = lines.next_line().await? {
+        if line == "DATA" {
+            writer.write_all(b"354 go on\r\n").await?;
+            while lines.next_line().await?.is_some_and(|line| line != ".") {}
+        }
+
+        let reply = if line.contains("<gone@") { "550 no such user\r\n" } else { "250 ok\r\n" };
+        writer.write_all(reply.as_bytes()).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_mail_falls_back_on_time_while_other_groups_get_through() {
+    let world = World::new().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = "
+global: {smtp_smarthost: 'SERVER', smtp_from: a@example.org, smtp_require_tls: false}
+route: {receiver: team, group_by: [alertname], group_interval: 1h}
+receivers:
+- {name: team, email_configs: [to: '{{ .GroupLabels.alertname }}@example.org']}
+- {name: backup, webhook_configs: [url: URL/backup]}";
+    world.configure(&config.replace("SERVER", &listener.local_addr().unwrap().to_string()));
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve_mail(stream));
+        }
+    });
+
+    let mut options = world.options();
+    options.notify_fallbacks = vec!["team=backup".parse().unwrap()];
+    options.notify_fallback_after = hms(0, 4, 0);
+    let node = world.node_with(options, tocsin_cluster::Options::default()).await;
+
+    node.fire(&["gone/a"]).await;
+    world.run(&[&node], hms(0, 3, 55)).await;
+    node.fire(&["present/a"]).await;
+    world.run(&[&node], hms(0, 0, 34)).await;
+    assert_eq!(world.heard(), [""; 0]);
+
+    // The deadline is at second 270, when the backoff has grown to about a minute.
+    world.run(&[&node], hms(0, 0, 6)).await;
+    assert_eq!(world.heard().len(), 1);
 }
