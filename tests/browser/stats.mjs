@@ -1,6 +1,5 @@
 // The balancer's page: at a glance, in both themes, on a phone, with the keyboard, without JavaScript; changes with and without
 // the right to them; it comes anew by itself. And what a browser sees when no server is left.
-// The picture of the manual is this page before three nodes under some load, signed in: light, 1100 by 845 px.
 import { assert, eventually, given, passes, test, violations } from './driver.mjs';
 
 const { base, front, token } = given;
@@ -47,7 +46,7 @@ await test(async (t) => {
       await looking.goto(`${stats};norefresh${path}`);
       for (const line of await flaws(looking)) found.push(`${theme} ${width} ${path}: ${line}`);
     };
-    await look('');
+    await look('?open=counters&open=events');
     // Axe takes its time: colours differ by theme, targets by width, the other views by little.
     if ((theme === 'dark') === (width === 320) && width !== 768) {
       for (const path of ['?minutes=5', '?scope=nothing', ';change;st=DENY']) await look(path);
@@ -70,11 +69,24 @@ await test(async (t) => {
   assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 failed requests in the last 5 minutes');
   for (const minutes of [5, 15, 60]) {
     await page.getByRole('link', { name: `${minutes} min`, exact: true }).click();
-    await eventually('nine charts', async () => (await page.locator(`svg[aria-label*="last ${minutes} minutes"]`).count()) === 9);
+    await eventually('three charts', async () => (await page.locator(`svg[aria-label*="last ${minutes} minutes"]`).count()) === 3);
     assert.equal(await page.locator('[aria-current=true]').textContent(), `${minutes} min`);
   }
   const odd = await page.locator('script, [style], [onclick], img').count();
   assert.equal(odd, 0);
+
+  // These servers are no Tocsin nodes.
+  assert.equal(await page.locator('.path').count(), 0);
+
+  // A fold stays open and in view through refreshes.
+  const table = page.locator('table').first();
+  assert.ok(await table.isHidden());
+  await page.getByRole('link', { name: 'All counters' }).click();
+  await page.waitForURL(/open=counters$/);
+  await page.waitForEvent('load');
+  await eventually('the counters are in view', async () => (await table.boundingBox())?.y < 500);
+  await page.getByRole('link', { name: 'All counters' }).click();
+  await table.waitFor({ state: 'hidden' });
 
   // It comes anew, until it is told not to. Meanwhile it has no field that could lose its content.
   assert.equal(await fields(page).count(), 0);

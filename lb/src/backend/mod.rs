@@ -120,7 +120,7 @@ impl Backend {
             servers,
             counters: Arc::new(Counters::new(workers)),
             queue: Arc::default(),
-            history: Arc::new(History::of_answers()),
+            history: Arc::default(),
             turns: Mutex::default(),
             draws: AtomicU64::new(0x9e37_79b9_7f4a_7c15),
             state: Arc::default(),

@@ -1,4 +1,4 @@
-//! Requests, errors and response times of a server or a backend over the last hour, in steps of ten seconds.
+//! Requests, errors and response times of a backend over the last hour, in steps of ten seconds.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,35 +26,20 @@ pub(crate) struct Point {
 #[derive(Clone, Debug)]
 pub(crate) struct Series {
     points: VecDeque<Point>,
-    /// Whether only 5xx are errors: so for a backend, which answers 5xx when its servers fail.
-    answers_only: bool,
     last: Totals,
     counts: [u64; BUCKETS],
 }
 
 impl Default for Series {
     fn default() -> Self {
-        Series {
-            points: VecDeque::new(),
-            answers_only: false,
-            last: Totals::default(),
-            counts: [0; BUCKETS],
-        }
+        Series { points: VecDeque::new(), last: Totals::default(), counts: [0; BUCKETS] }
     }
 }
 
 impl Series {
-    fn errors(&self, totals: &Totals) -> u64 {
-        match self.answers_only {
-            true => totals.answers_5xx,
-            false => totals.connection_errors + totals.response_errors + totals.answers_5xx,
-        }
-    }
-
     /// Clears the series; later points count from these sums.
     pub(crate) fn reset(&mut self, totals: Totals, counts: [u64; BUCKETS]) {
-        let answers_only = self.answers_only;
-        *self = Series { last: totals, counts, answers_only, ..Series::default() };
+        *self = Series { last: totals, counts, ..Series::default() };
     }
 
     /// The errors of the last `minutes`, at most an hour.
@@ -71,7 +56,7 @@ impl Series {
         }
         self.points.push_back(Point {
             requests: grown.total,
-            errors: self.errors(&grown),
+            errors: grown.answers_5xx,
             p50_us: quantile_us(&fresh, 500),
             p99_us: quantile_us(&fresh, 990),
         });
@@ -89,11 +74,6 @@ impl Series {
 pub(crate) struct History(Mutex<Series>);
 
 impl History {
-    /// For a backend, where only 5xx are errors.
-    pub(crate) fn of_answers() -> Self {
-        History(Mutex::new(Series { answers_only: true, ..Series::default() }))
-    }
-
     /// Adds a point; to be called every ten seconds.
     pub(crate) fn step(&self, counters: &Counters) {
         self.lock().step(counters.raw(), counters.histogram(Time::Response).counts);

@@ -10,7 +10,6 @@ use tocsin_service::health::Member;
 use crate::backend::health::{CheckResult, CheckStatus, Health, HealthTransition};
 use crate::backend::node::{NodeReport, NodeStatus, ServerKind};
 use crate::backend::queue::Queue;
-use crate::backend::series::History;
 use crate::backend::stats::Counters;
 use crate::config::{CheckOptions, Observe, OnError, ServerOptions};
 use crate::http::tls::{self, TlsClient};
@@ -94,7 +93,6 @@ pub(crate) struct Server {
     idle: AtomicU32,
     up_since_ms: AtomicU64,
     state: Mutex<ServerState>,
-    pub history: History,
 }
 
 #[derive(Debug)]
@@ -210,7 +208,6 @@ impl Server {
             idle: AtomicU32::new(0),
             up_since_ms: AtomicU64::new(0),
             state: Mutex::new(state),
-            history: History::default(),
             options,
         };
         server.publish(&server.lock());

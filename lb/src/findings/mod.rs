@@ -30,14 +30,23 @@ impl Observation {
     }
 
     pub(crate) fn report(&self) -> Report {
-        let own = self.backends.iter().flat_map(|backend| self.of_backend(backend));
+        self.report_of(&self.backends)
+    }
+
+    /// The report about the balancer and some of its backends.
+    pub(crate) fn report_of(&self, backends: &[ObservedBackend]) -> Report {
+        let own = backends.iter().flat_map(|backend| self.of_backend(backend));
         let own = own.chain(self.of_process()).map(|finding| finding.by(OBSERVER));
-        let of_nodes = self.backends.iter().flat_map(ObservedBackend::node_findings).cloned();
-        let reports = Vec::from_iter(self.backends.iter().flat_map(ObservedBackend::reports));
+        let of_nodes = backends.iter().flat_map(ObservedBackend::node_findings).cloned();
+
+        let reports = Vec::from_iter(backends.iter().flat_map(ObservedBackend::reports));
+        let counts = reports.iter().filter_map(|report| report.delivery.as_ref());
+        let worst = counts.max_by_key(|one| (one.failing_receivers.len(), one.due, one.waiting));
 
         Report {
             members: members(&reports),
             flow: flow(&reports),
+            delivery: worst.cloned(),
             balancer: Some(self.balancer()),
             ..Report::new(own.chain(of_nodes).collect())
         }

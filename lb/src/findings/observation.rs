@@ -44,6 +44,8 @@ pub(crate) struct ObservedServer {
     pub node_name: String,
     /// The node's last account of itself. The node may be down now.
     pub last_member: Option<Member>,
+    /// Whether the server has ever sent a report, or withholds one.
+    pub is_node: bool,
     pub(super) state: ServerSnapshot,
     pub(super) is_resolved: bool,
     pub(super) check_path: String,
@@ -123,11 +125,16 @@ impl ObservedServer {
         let state = server.snapshot(now_ms);
         // What a node said before it stopped answering is no longer true.
         let is_silent = state.last_check() == Some(false) && state.result.http.is_none();
-        let member = server.last_member().filter(|_| !is_hidden);
+
+        let member = server.last_member();
+        let withholds = matches!(server.report(), NodeReport::Refused | NodeReport::Failed(_));
+        let is_node = member.is_some() || withholds;
+        let member = member.filter(|_| !is_hidden);
 
         Self {
             name: server.name().to_owned(),
             last_member: member.clone(),
+            is_node,
             node_name: member.map_or_else(|| server.name().to_owned(), |node| node.display_name),
             is_resolved: server.target().address.is_some(),
             check_path: server.check_path().to_owned(),

@@ -99,7 +99,6 @@ fn sample_load(lb: &Balancer, now_ms: u64) {
 fn step_histories(lb: &Balancer, now_ms: u64) {
     for backend in &lb.topology.load().backends {
         backend.history.step(&backend.counters);
-        backend.servers.iter().for_each(|server| server.history.step(&server.counters));
         if backend.has_just_split(now_ms) {
             let name = &backend.options.name;
             tracing::warn!(

@@ -2,9 +2,18 @@
 
 use std::net::IpAddr;
 
+use askama::Template;
+
 use super::request::Request;
 use crate::config::{BindOptions, StatsOptions};
-use crate::text::escape;
+
+#[derive(Template)]
+#[template(path = "unavailable.html")]
+struct UnavailablePage<'a> {
+    why: &'a str,
+    /// The address of the stats dashboard.
+    address: Option<String>,
+}
 
 impl Request<'_> {
     /// Nothing for programs, and for requests that a browser could not repeat by itself.
@@ -23,24 +32,8 @@ impl Request<'_> {
         let topology = self.client.worker.lb.topology.load();
         let stats = topology.config.stats.as_ref();
         let address = stats.and_then(|s| stats_address(s, &host, self.client.origin.address));
-        let link = address.map(|address| {
-            let address = escape(&address);
-            format!("<p>The <a href=\"{address}\">stats page</a> shows the state of each node.</p>")
-        });
-        Some(format!(
-            "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
-             <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">\
-             <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-             <title>No alert node is available</title><link rel=\"icon\" href=\"data:,\">\
-             <style>:root{{color-scheme:light dark;background:Canvas}}h1{{font-size:1.4rem}}\
-             body{{font:1rem/1.5 system-ui,sans-serif;max-width:36rem;margin:15vh auto 0;padding:0 1rem}}</style>\
-             </head><body><main><h1>No alert node is available</h1>\
-             <p>The balancer is running, but {why}.</p>\
-             <p>Prometheus keeps the alerts that are firing, and sends them again once a node is back. \
-             Until then, alerts sent to this address trigger no notifications.</p>{}\
-             <p><a href=\"\">Try again</a></p></main></body></html>",
-            link.unwrap_or_default(),
-        ))
+
+        UnavailablePage { why, address }.render().ok()
     }
 }
 

@@ -140,7 +140,6 @@ fn changed(known: &Value, key: &str, configured: u32) -> Option<u32> {
 /// Takes in what was known of a server, but for what its configuration says anew.
 pub(crate) fn restore_server(server: &Server, known: &Value, now_ms: u64) {
     restore_counters(&server.counters, &known["counters"]);
-    server.history.reset(&server.counters);
     if let Some(weight) = changed(known, "weight", server.options.weight) {
         server.set_weight(weight);
     }

@@ -53,13 +53,22 @@ fn the_page_and_its_neighbours_answer() {
 }
 
 #[test]
+fn hostile_names_do_not_become_markup() {
+    let fake = Fake::new(|_| answer(200, "x"));
+    let page = Lb::over(&[&fake]).page("/stats;norefresh?scope=%22%3E%3Cscript%3E").body;
+
+    assert!(page.contains("&#60;script") && !page.contains("<script>"), "{page}");
+}
+
+#[test]
 fn one_failed_request_is_shown_below_the_verdict() {
     let fake = Fake::new(|seen| answer(if seen.line().contains("/bad") { 500 } else { 200 }, "x"));
     let lb = Lb::over(&[&fake]);
     eventually("the server is up", || (lb.field("n1", "status") == "UP").then_some(()));
     let is = |class: &str, text: &str| {
-        let line = format!("found.</p><p class=\"servers {class}\">1 of 1 nodes up, {text}");
-        lb.page("/stats").body.contains(&line).then_some(())
+        let line = format!("<p class=\"servers {class}\">1 of 1 nodes up, {text}");
+        let page = lb.page("/stats").body;
+        page.split_once("found.</p>")?.1.trim_start().starts_with(&line).then_some(())
     };
     eventually("it is known to be no alert node", || {
         is("up", "0 failed requests in the last 5 minutes")

@@ -2,6 +2,7 @@
 //!
 //! Releases exchange this JSON, so fields are only added, each with a default.
 
+pub mod answers;
 pub mod arrivals;
 mod finding;
 pub mod host;
@@ -34,6 +35,8 @@ pub struct Report {
     pub members: Vec<Member>,
     /// `None` if no node has reported it.
     pub flow: Option<Flow>,
+    /// `None` if no node of release 1.4.0 or later has reported it.
+    pub delivery: Option<DeliveryCounts>,
     /// Set if a balancer reports.
     pub balancer: Option<Balancer>,
 }
@@ -166,6 +169,34 @@ pub struct Flow {
     pub pending: u64,
     /// Alerts that are owed to a failing integration.
     pub failing: u64,
+}
+
+/// The alerts of which a receiver has not been notified, by the reason.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DeliveryCounts {
+    /// Alerts whose notification is queued, being sent or failing.
+    pub due: usize,
+    /// Other alerts that wait for a flush or an escalation.
+    pub waiting: usize,
+    /// Firing alerts that are muted for all their receivers, also by time intervals.
+    pub muted: usize,
+    /// The receivers of the findings with the code `receiver_failing`.
+    pub failing_receivers: Vec<FailingReceiver>,
+}
+
+/// A receiver with at least one failing integration.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FailingReceiver {
+    /// The name in the configuration.
+    pub name: String,
+    /// The receiver's fallback, whether or not it has been notified.
+    pub fallback: Option<String>,
+    /// Alerts that the fallback has accepted instead.
+    pub at_fallback: usize,
+    /// Alerts that a failing integration is owed, and that the fallback does not have.
+    pub undelivered: usize,
 }
 
 /// A balancer's own part of a report.

@@ -8,6 +8,7 @@ pub mod health;
 pub mod host;
 pub mod listen;
 pub mod log;
+pub mod look;
 pub mod memory;
 pub mod metrics;
 pub mod mistake;

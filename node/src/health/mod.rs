@@ -101,7 +101,7 @@ impl Health {
 
     /// The findings that need no large table, to notice changes cheaply.
     pub(crate) fn quick_findings(&self) -> Vec<Finding> {
-        self.diagnose(&self.nodes(), receivers::failing(&self.engine), &Backlog::default())
+        self.diagnose(&self.nodes(), &receivers::failing(&self.engine), &Backlog::default())
     }
 
     /// May read all alerts.
@@ -111,17 +111,19 @@ impl Health {
 
     /// May read all alerts.
     pub(crate) fn report(&self) -> Report {
-        let failing = receivers::failing(&self.engine);
+        let mut failing = receivers::failing(&self.engine);
         let backlog = self.backlog(failing.len());
-        let nodes = self.nodes();
+        receivers::add_owed(&mut failing, &backlog);
 
-        let mut findings = self.diagnose(&nodes, failing, &backlog);
+        let nodes = self.nodes();
+        let mut findings = self.diagnose(&nodes, &failing, &backlog);
         findings.extend(self.lost_heartbeats());
 
         Report {
             node: Some(self.engine.cluster().name().to_owned()),
             members: nodes.iter().map(Node::public).collect(),
             flow: Some(backlog.flow),
+            delivery: Some(receivers::counts(&self.engine, &failing, &backlog)),
             ..Report::new(merge(findings))
         }
     }
@@ -161,7 +163,7 @@ impl Health {
         }
     }
 
-    fn diagnose(&self, nodes: &[Node], failing: Failures, backlog: &Backlog) -> Vec<Finding> {
+    fn diagnose(&self, nodes: &[Node], failing: &Failures, backlog: &Backlog) -> Vec<Finding> {
         let view = self.engine.cluster().view();
         let observer = called(&view, &view.name);
         let reports = nodes.iter().flat_map(|node| &node.report);

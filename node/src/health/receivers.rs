@@ -8,7 +8,7 @@ use tocsin_core::history::OUTCOME_UNKNOWN;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
-use tocsin_service::health::{Code, Finding, listed};
+use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, listed};
 
 use super::{remedy, wording};
 use crate::engine::{Backlog, Failing, Handle, Undelivered};
@@ -41,18 +41,35 @@ pub(super) fn failing(engine: &Handle) -> Failures {
     found
 }
 
-pub(super) fn findings(engine: &Handle, mut failures: Failures, backlog: &Backlog) -> Vec<Finding> {
+/// Adds the integrations that fail for only some groups.
+pub(super) fn add_owed(failures: &mut Failures, backlog: &Backlog) {
     for (names, undelivered) in &backlog.undelivered {
         if let Some(failing) = &undelivered.failing {
             failures.entry(names.clone()).or_insert_with(|| Failing::clone(failing));
         }
     }
+}
 
-    let mut findings = Vec::from_iter(late(engine, &failures, backlog));
+pub(super) fn counts(engine: &Handle, failures: &Failures, backlog: &Backlog) -> DeliveryCounts {
+    let mut by_receiver = BTreeMap::<_, Vec<_>>::new();
+    for names @ (receiver, _) in failures.keys() {
+        by_receiver.entry(receiver).or_default().extend(backlog.undelivered.get(names));
+    }
+
+    let failing = by_receiver.into_iter().map(|(name, owed)| {
+        let Whereabouts { undelivered, at_fallback, .. } = Whereabouts::of(owed);
+        let fallback = engine.fallback(name).map(|(name, _)| name.into());
+        FailingReceiver { name: name.clone(), fallback, at_fallback, undelivered }
+    });
+    DeliveryCounts { failing_receivers: failing.collect(), ..backlog.counts }
+}
+
+pub(super) fn findings(engine: &Handle, failures: &Failures, backlog: &Backlog) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(late(engine, failures, backlog));
     if failures.len() <= SEPARATE_MAX {
         findings.extend(failures.iter().map(|(names, one)| one_failing(names, one, backlog)));
     } else {
-        findings.extend(many_failing(&failures, backlog));
+        findings.extend(many_failing(failures, backlog));
     }
     findings
 }
@@ -110,18 +127,33 @@ fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> St
     names.join(", ")
 }
 
-/// How many owed alerts a fallback has, and how many it has not. Each sentence ends with a space.
-fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
-    let mut fallbacks = BTreeSet::new();
-    let mut taken = HashSet::<Fingerprint>::new();
-    let mut all = HashSet::<Fingerprint>::new();
-    for one in owed {
-        all.extend(&one.alerts);
-        if let Some((name, alerts)) = &one.fallback {
-            fallbacks.insert(&**name);
-            taken.extend(alerts);
+/// How many owed alerts a fallback has, and how many it has not.
+struct Whereabouts<'a> {
+    fallbacks: BTreeSet<&'a str>,
+    at_fallback: usize,
+    undelivered: usize,
+}
+
+impl<'a> Whereabouts<'a> {
+    fn of(owed: impl IntoIterator<Item = &'a Undelivered>) -> Self {
+        let mut fallbacks = BTreeSet::new();
+        let mut taken = HashSet::<Fingerprint>::new();
+        let mut all = HashSet::<Fingerprint>::new();
+        for one in owed {
+            all.extend(&one.alerts);
+            if let Some((name, alerts)) = &one.fallback {
+                fallbacks.insert(&**name);
+                taken.extend(alerts);
+            }
         }
+
+        Self { fallbacks, at_fallback: taken.len(), undelivered: all.difference(&taken).count() }
     }
+}
+
+/// The [`Whereabouts`] in sentences, each of which ends with a space.
+fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
+    let Whereabouts { fallbacks, at_fallback, undelivered } = Whereabouts::of(owed);
 
     let noun = if fallbacks.len() == 1 { "fallback" } else { "fallbacks" };
     let instead = format!("delivered to the {noun} {} instead", listed(&Vec::from_iter(fallbacks)));
@@ -130,7 +162,7 @@ fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
         1 => format!("1 alert is {state}. "),
         _ => format!("{count} alerts are {state}. "),
     };
-    sentence(all.difference(&taken).count(), "not delivered") + &sentence(taken.len(), &instead)
+    sentence(undelivered, "not delivered") + &sentence(at_fallback, &instead)
 }
 
 fn remedy(failing: &Failing) -> String {

@@ -168,7 +168,8 @@ fn check_report(port: u16) {
                 .is_some_and(|text| text.starts_with(cause))
         };
 
-        (report["flow"] == flow && causes.iter().all(has)).then_some(())
+        let counts = ["due", "waiting", "muted"].map(|name| report["delivery"][name].clone());
+        (report["flow"] == flow && counts == [4, 3, 2] && causes.iter().all(has)).then_some(())
     });
 }
 
@@ -206,4 +207,10 @@ fn every_view_on_every_node_says_what_the_receiver_has_got() {
     check_report(topology.stats);
     let dashboard = http::get(topology.stats, "/stats").expect("the balancer responds").body;
     assert!(dashboard.contains("delivered to the fallback backup instead"), "{dashboard}");
+    assert!(!dashboard.contains("Nothing due"), "{dashboard}");
+
+    for line in ["replaced → fallback backup has 1 of 1 alert", "refused → no fallback; 1 alert"]
+    {
+        assert!(text(&dashboard).contains(line), "{dashboard}");
+    }
 }

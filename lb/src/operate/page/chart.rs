@@ -1,23 +1,95 @@
-//! Charts of the page as SVG, which needs no script.
+//! The geometry of the dashboard's charts, which the template draws as SVG.
 
 use std::fmt::Write;
 
+use super::format::{milliseconds, rate};
 use crate::backend::series::{Point, STEPS_A_MINUTE, Series};
 
-/// CSS class of a line, and its value at a step.
-pub(super) type ChartLine = (&'static str, fn(&Point) -> u64);
+/// Minutes that the charts may show.
+pub(super) const RANGES: [usize; 3] = [60, 15, 5];
+pub(super) const HEIGHT: u64 = 40;
 
-/// Writes a value with its unit.
-pub(super) type FormatValue = fn(u64) -> String;
-
-const HEIGHT: u64 = 40;
+/// The CSS class of a line, and its value at a step.
+type Line = (&'static str, fn(&Point) -> u64);
 
 /// One or two lines on a common scale over the newest steps.
-pub(super) struct Chart<'a> {
-    pub title: &'a str,
-    pub steps: usize,
-    pub lines: &'a [ChartLine],
-    pub format: FormatValue,
+pub(super) struct Chart {
+    pub title: &'static str,
+    pub latest: String,
+    pub highest: String,
+    pub width: usize,
+    /// The CSS class and the SVG path of each line.
+    pub lines: Vec<(&'static str, String)>,
+    /// The SVG path of the area below the first line.
+    pub area: String,
+}
+
+impl Chart {
+    /// Requests, errors and response times.
+    pub(super) fn all(series: &Series, minutes: usize) -> [Self; 3] {
+        let steps = minutes * STEPS_A_MINUTE;
+        let times: [Line; 2] = [("good", |p| p.p50_us), ("slow", |p| p.p99_us)];
+
+        // A step is ten seconds long, so its count is a rate in tenths per second.
+        [
+            Self::new("Requests", series, steps, &[("good", |p| p.requests)], rate),
+            Self::new("Failed requests", series, steps, &[("bad", |p| p.errors)], rate),
+            Self::new("Time p50 / p99", series, steps, &times, milliseconds),
+        ]
+    }
+
+    fn new(
+        title: &'static str,
+        series: &Series,
+        steps: usize,
+        lines: &[Line],
+        format: fn(u64) -> String,
+    ) -> Self {
+        let points = || series.newest(steps);
+        let most = lines.iter().flat_map(|(_, value)| points().map(value)).max().unwrap_or(0);
+        let last = points().last().copied().unwrap_or_default();
+
+        let latest = Vec::from_iter(lines.iter().map(|(_, value)| format(value(&last))));
+        let drawn = |(class, value): &Line| (*class, path(points(), steps, most, value));
+        let lines = Vec::from_iter(lines.iter().map(drawn));
+
+        Self {
+            title,
+            latest: latest.join(" / "),
+            highest: format(most),
+            width: steps.saturating_sub(1).max(1),
+            area: area(&lines[0].1, steps, points().len()),
+            lines,
+        }
+    }
+}
+
+/// A part of a bar that is 1,000 units wide.
+pub(super) struct Share {
+    pub name: &'static str,
+    pub count: u64,
+    pub x: u64,
+    pub width: u64,
+}
+
+impl Share {
+    pub(super) fn all(parts: &[(&'static str, u64)]) -> Vec<Self> {
+        let total: u64 = parts.iter().map(|(_, count)| count).sum();
+        let mut end = 0;
+
+        let shares = parts.iter().map(|&(name, count)| {
+            let width = (count * 1000).div_ceil(total.max(1));
+            end += width;
+            Self { name, count, x: end - width, width }
+        });
+        shares.collect()
+    }
+}
+
+/// An hour, or less while the balancer is younger.
+pub(super) fn default_range(uptime_ms: u64) -> usize {
+    let whole = |minutes: &usize| uptime_ms < *minutes as u64 * 60_000;
+    RANGES.into_iter().rev().find(whole).unwrap_or(RANGES[0])
 }
 
 /// SVG path of a line; the newest step is at the right end.
@@ -45,67 +117,6 @@ fn area(line: &str, steps: usize, points: usize) -> String {
     }
 }
 
-/// Writes the chart, with its latest and highest values as text.
-pub(super) fn draw(out: &mut String, series: &Series, chart: &Chart<'_>) {
-    let Chart { title, steps, lines, format } = *chart;
-    let points = || series.newest(steps);
-    let minutes = steps / STEPS_A_MINUTE;
-    let highest = |value: &fn(&Point) -> u64| points().map(value).max().unwrap_or(0);
-    let most = lines.iter().map(|(_, value)| highest(value)).max().unwrap_or(0);
-    let latest = points().last().copied().unwrap_or_default();
-    let now: Vec<_> = lines.iter().map(|(_, value)| format(value(&latest))).collect();
-    let (now, top) = (now.join(" / "), format(most));
-    let width = steps.saturating_sub(1).max(1);
-    let _ = write!(
-        out,
-        "<figure><figcaption>{title} <b>{now}</b></figcaption><svg class=\"line\" viewBox=\"0 0 {width} \
-         {HEIGHT}\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{title} in the last {minutes} \
-         minutes: now {now}, at most {top}\">"
-    );
-    for (at, (class, value)) in lines.iter().enumerate() {
-        let line = path(points(), steps, most, value);
-        if at == 0 {
-            let area = area(&line, steps, points().len());
-            let _ = write!(out, "<path class=\"{class} area\" d=\"{area}\"/>");
-        }
-        let _ = write!(out, "<path class=\"{class}\" d=\"{line}\"/>");
-    }
-    let _ = write!(
-        out,
-        "</svg><p class=\"axis\" aria-hidden=\"true\"><span>{minutes} min ago</span><span>at most {top}\
-         </span><span>now</span></p></figure>"
-    );
-}
-
-/// A bar divided by shares, with a legend.
-pub(super) fn bar(title: &str, parts: &[(&str, u64)]) -> String {
-    let total: u64 = parts.iter().map(|(_, n)| n).sum();
-    let words: Vec<_> = parts.iter().map(|(name, n)| format!("{n} of {name}")).collect();
-    let words = format!("{title}: {}", words.join(", "));
-    let mut out = format!(
-        "<svg class=\"bar\" viewBox=\"0 0 1000 10\" preserveAspectRatio=\"none\" role=\"img\" \
-         aria-label=\"{words}\">"
-    );
-    let mut x = 0;
-    for (name, n) in parts.iter().filter(|_| total > 0) {
-        let width = (n * 1000).div_ceil(total);
-        let _ = write!(
-            out,
-            "<rect class=\"r{name}\" x=\"{x}\" y=\"0\" width=\"{width}\" height=\"10\"/>"
-        );
-        x += width;
-    }
-    out.push_str("</svg><ul class=\"legend\">");
-    for (name, n) in parts {
-        let _ = write!(
-            out,
-            "<li><span class=\"dot r{name}\" aria-hidden=\"true\"></span>{name}: {n}</li>"
-        );
-    }
-    out.push_str("</ul>");
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,17 +128,24 @@ mod tests {
         let line = path(points.iter(), 360, 10, |p| p.requests);
         assert_eq!(line, "M357 39L358 20L359 1");
         assert_eq!(area(&line, 360, 3), "M357 39L358 20L359 1V40H357Z");
-        let lines: [ChartLine; 1] = [("a", |p| p.requests)];
-        let mut out = String::new();
-        let format = |n: u64| n.to_string();
-        let chart = Chart { title: "Requests", steps: 30, lines: &lines, format };
-        draw(&mut out, &Series::default(), &chart);
-        assert!(out.contains("d=\"\"") && out.contains("last 5 minutes: now 0"), "{out}");
+
+        let [empty, ..] = Chart::all(&Series::default(), 5);
+        assert_eq!([&empty.lines[0].1, &empty.area, &empty.latest], ["", "", "0.0/s"]);
     }
 
     #[test]
     fn a_bar_without_answers_is_empty() {
-        assert!(!bar("Answers", &[("2xx", 0), ("5xx", 0)]).contains("<rect"));
-        assert!(bar("Answers", &[("2xx", 3), ("5xx", 1)]).contains("width=\"750\""));
+        let spans = |parts| Vec::from_iter(Share::all(parts).iter().map(|one| (one.x, one.width)));
+
+        assert_eq!(spans(&[("2xx", 0), ("5xx", 0)]), [(0, 0), (0, 0)]);
+        assert_eq!(spans(&[("2xx", 3), ("5xx", 1)]), [(0, 750), (750, 250)]);
+    }
+
+    #[test]
+    fn a_young_balancer_shows_what_it_has() {
+        assert_eq!(
+            [0, 299_999, 300_000, 900_000, 9_000_000].map(default_range),
+            [5, 5, 15, 60, 60]
+        );
     }
 }

@@ -2,16 +2,15 @@
 
 mod answer;
 mod api;
+mod backend;
 mod change;
 mod chart;
 mod credentials;
+mod dashboard;
 mod form;
 mod format;
-mod headline;
-mod health;
-mod html;
 mod listen;
-mod overview;
+mod path;
 mod request;
 mod route;
 mod summary;

@@ -4,13 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use pingora_core::protocols::http::v1::server::HttpSession;
+use tocsin_service::look;
 
 use super::answer::StatsAnswer;
 use super::credentials::{Credentials, password_needed, token_needed};
+use super::dashboard::{Dashboard, POLICY, STYLE};
 use super::form::{Forms, Rights};
 use super::request::{StatsRequest, depth, is_known_host, read_body, unaliased};
 use super::view::View;
-use super::{api, change, html};
+use super::{api, change};
 use crate::config::{AdminMode, StatsOptions};
 use crate::findings::Observation;
 use crate::http::head::Head;
@@ -114,9 +116,9 @@ async fn route(
         }
         _ if !is_read => StatsAnswer::text(405, "method not allowed").with("Allow", "GET, HEAD"),
         path if is_metrics(options, path) => metrics(lb, options, request.query),
-        path if path == html::STYLE_PATH => {
-            StatsAnswer::new(200, "text/css; charset=utf-8", html::STYLE.to_owned())
-                .with("Cache-Control", "public, max-age=31536000, immutable")
+        path if path.strip_prefix('/') == Some(&STYLE.name) => {
+            StatsAnswer::new(200, STYLE.content_type, STYLE.text.clone())
+                .with("Cache-Control", look::CACHE_CONTROL)
         }
         "/" if options.uri != "/" => StatsAnswer::text(303, "see the stats dashboard")
             .with("Location", View::of(options, request).page()),
@@ -205,16 +207,17 @@ fn page(
     };
     let forms = Forms { lb, view: &view, rights, last: request.query };
     let observation = Observation::for_visitor(lb, credentials.is_signed_in(lb));
-    let page = html::page(&forms, &observation, rows, result, &credentials.host);
+    let page = Dashboard::new(&forms, &observation, rows, result, &credentials.host).to_string();
     let answer = StatsAnswer::new(200, "text/html; charset=utf-8", page)
         .with("Cache-Control", "no-store")
-        .with("Content-Security-Policy", html::POLICY)
+        .with("Content-Security-Policy", POLICY)
         .with("X-Content-Type-Options", "nosniff");
     let seconds = options.refresh.as_secs();
     match (view.refreshes(), result) {
         (false, _) => answer,
-        (true, None) => answer.with("Refresh", seconds.to_string()),
-        // The next page does not repeat the result of the last change.
-        (true, Some(_)) => answer.with("Refresh", format!("{seconds}; url={}", view.address())),
+        (true, None) if view.open.is_empty() => answer.with("Refresh", seconds.to_string()),
+        // The next address lacks the result of the last change. It also lacks a fold's fragment,
+        // with which a browser may scroll instead of loading the page.
+        (true, _) => answer.with("Refresh", format!("{seconds}; url={}", view.address())),
     }
 }

@@ -38,15 +38,17 @@ impl Condition {
         }
     }
 
-    /// CSS class, and a mark that tells it without colour. What an operator wants is `off`, no alarm.
-    pub(super) fn style(self) -> (&'static str, &'static str) {
+    pub(super) fn of_servers(backend: &Backend) -> Vec<Self> {
+        backend.servers.iter().map(|server| Self::of(&server.snapshot(0))).collect()
+    }
+
+    /// The CSS class. A state that an operator has chosen is `off`, and no alarm.
+    pub(super) fn class(self) -> &'static str {
         match self {
-            Condition::Up => ("up", "\u{25b2}"),
-            Condition::Failing | Condition::Stopping => ("warn", "\u{25bd}"),
-            Condition::Down | Condition::Unresolved => ("down", "\u{25bc}"),
-            Condition::Draining | Condition::DrainedDown | Condition::Maintenance => {
-                ("off", "\u{25a0}")
-            }
+            Condition::Up => "up",
+            Condition::Failing | Condition::Stopping => "warn",
+            Condition::Down | Condition::Unresolved => "down",
+            Condition::Draining | Condition::DrainedDown | Condition::Maintenance => "off",
         }
     }
 
@@ -72,7 +74,7 @@ impl Condition {
 /// The class of several servers together, and how many of them are up.
 pub(super) fn together(conditions: &[Condition]) -> (&'static str, usize) {
     let up = conditions.iter().filter(|c| **c == Condition::Up).count();
-    let has = |class: &str| conditions.iter().any(|c| c.style().0 == class);
+    let has = |class: &str| conditions.iter().any(|c| c.class() == class);
     let class = if up == conditions.len() {
         "up"
     } else if up == 0 && !conditions.contains(&Condition::Failing) {

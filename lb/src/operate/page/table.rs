@@ -1,10 +1,7 @@
 //! All counters in HAProxy's columns, as two tables, since one is wider than a screen.
 
-use std::fmt::Write;
-
 use super::format::{duration, grouped};
 use crate::operate::figures::rows::{Row, RowKind};
-use crate::text::escape;
 
 /// Group, heading, field, description.
 type Column = (&'static str, &'static str, &'static str, &'static str);
@@ -45,73 +42,52 @@ const HEALTH: [Column; 16] = [
     ("Server", "Thrtle", "throttle", "percentage of the weight during slow start"),
 ];
 
-pub(super) fn write(out: &mut String, rows: &[Row]) {
-    out.push_str("<h2>All counters</h2>");
-    table(out, "Traffic", &TRAFFIC, rows);
-    table(out, "Errors and health", &HEALTH, rows);
+/// The title and the columns of each table.
+pub(super) const TABLES: [(&str, &[Column]); 2] =
+    [("Traffic", &TRAFFIC), ("Errors and health", &HEALTH)];
+
+#[derive(Default)]
+pub(super) struct Cell {
+    pub text: String,
+    pub class: Option<&'static str>,
+    pub title: Option<String>,
 }
 
-fn table(out: &mut String, title: &str, columns: &[Column], rows: &[Row]) {
-    let _ = write!(
-        out,
-        "<div class=\"scroll\" tabindex=\"0\" role=\"region\" aria-label=\"{title}\"><table><thead><tr>\
-         <th rowspan=\"2\" scope=\"col\">Name</th>"
-    );
-    for group in columns.chunk_by(|a, b| a.0 == b.0) {
-        let (span, group) = (group.len(), group[0].0);
-        let _ = write!(out, "<th colspan=\"{span}\" scope=\"colgroup\">{group}</th>");
-    }
-    out.push_str("</tr><tr>");
-    for (_, heading, field, meaning) in columns {
-        let _ = write!(out, "<th scope=\"col\" title=\"{field}: {meaning}\">{heading}</th>");
-    }
-    out.push_str("</tr></thead><tbody>");
-    for row in rows {
-        let class = if row.kind == RowKind::Server { "" } else { "sum" };
-        let name = match row.kind {
-            RowKind::Server => row.get("svname").to_owned(),
-            _ => format!("{} {}", row.get("pxname"), row.get("svname").to_lowercase()),
-        };
-        let about = escape([row.get("addr"), row.get("algo")].concat().as_str());
-        let _ = write!(
-            out,
-            "<tr class=\"{class}\"><th scope=\"row\" title=\"{about}\">{}</th>",
-            escape(&name)
-        );
-        for (_, _, field, _) in columns {
-            let _ = write!(out, "<td>{}</td>", cell(row, field));
-        }
-        out.push_str("</tr>");
-    }
-    out.push_str("</tbody></table></div>");
+/// The groups of columns, each with its number of columns.
+pub(super) fn groups(columns: &[Column]) -> Vec<(&'static str, usize)> {
+    columns.chunk_by(|a, b| a.0 == b.0).map(|group| (group[0].0, group.len())).collect()
 }
 
-fn cell(row: &Row, field: &str) -> String {
+pub(super) fn name(row: &Row) -> String {
+    match row.kind {
+        RowKind::Server => row.get("svname").to_owned(),
+        _ => format!("{} {}", row.get("pxname"), row.get("svname").to_lowercase()),
+    }
+}
+
+pub(super) fn cell(row: &Row, field: &str) -> Cell {
     let value = row.get(field);
-    let time = || value.parse().map(duration).unwrap_or_default();
+    let time = |field| row.get(field).parse().map(duration).unwrap_or_default();
+
     match field {
-        "lastsess" | "downtime" => time(),
+        "lastsess" | "downtime" => Cell { text: time(field), ..Cell::default() },
         "status" => {
-            let class = status_class(value);
-            let since = row.get("lastchg").parse().map(duration).unwrap_or_default();
-            format!("<span class=\"{class}\">{since} {}</span>", escape(value))
+            let text = format!("{} {value}", time("lastchg"));
+            Cell { text, class: Some(status_class(value)), title: None }
         }
         "check_status" if !value.is_empty() => {
             let code = row.get("check_code");
             let slash = if code.is_empty() { "" } else { "/" };
             let text = format!("{value}{slash}{code} in {}ms", row.get("check_duration"));
-            format!("<span title=\"{}\">{}</span>", escape(row.get("last_chk")), escape(&text))
+            Cell { text, class: None, title: Some(row.get("last_chk").to_owned()) }
         }
-        _ => match details(row, field) {
-            Some(details) => format!("<span title=\"{details}\">{}</span>", grouped(value)),
-            None => grouped(&escape(value)),
-        },
+        _ => Cell { text: grouped(value), class: None, title: details(row, field) },
     }
 }
 
 fn status_class(status: &str) -> &'static str {
     match status {
-        "UP" | "OPEN" | "no check" => "up",
+        "UP" | "OPEN" => "up",
         "DOWN" => "down",
         s if s.starts_with("UP") || s.starts_with("DOWN") => "warn",
         _ => "off",

@@ -1,9 +1,12 @@
 //! What the page's address asks for. Links, forms and redirects keep it.
 
-use super::overview::RANGES;
+use super::chart::RANGES;
 use super::request::StatsRequest;
 use crate::config::StatsOptions;
-use crate::operate::query::{encode, query_value};
+use crate::operate::query::{encode, query_value, query_values};
+
+/// The sections that are folded by default.
+const FOLDS: [&str; 2] = ["counters", "events"];
 
 #[derive(Clone, Debug)]
 pub(super) struct View<'a> {
@@ -22,12 +25,16 @@ pub(super) struct View<'a> {
     pub is_paused: bool,
     /// `;change`: with the form to sign in, or the one with all actions.
     pub has_form: bool,
+    /// The open folds. They are part of the address, so that they survive a refresh.
+    pub open: Vec<&'static str>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn of(options: &'a StatsOptions, request: &StatsRequest<'_>) -> Self {
         let has = |name: &str| request.modifiers.contains(&name);
         let minutes = query_value(request.query, "minutes").parse().ok();
+        let open = query_values(request.query, "open");
+
         View {
             options,
             depth: request.depth,
@@ -37,6 +44,7 @@ impl<'a> View<'a> {
             hides_maintenance: has("no-maint"),
             is_paused: has("norefresh"),
             has_form: has("change"),
+            open: FOLDS.into_iter().filter(|fold| open.iter().any(|one| one == fold)).collect(),
         }
     }
 
@@ -50,6 +58,45 @@ impl<'a> View<'a> {
         let mut view = self.clone();
         change(&mut view);
         view
+    }
+
+    pub(super) fn with_form(&self, has_form: bool) -> String {
+        self.with(|view| view.has_form = has_form).address()
+    }
+
+    pub(super) fn with_minutes(&self, minutes: usize) -> String {
+        self.with(|view| view.minutes = Some(minutes)).address()
+    }
+
+    pub(super) fn is_open(&self, fold: &str) -> bool {
+        self.open.contains(&fold)
+    }
+
+    /// The address that opens a closed fold and scrolls to it, or closes an open fold.
+    pub(super) fn toggling(&self, fold: &'static str) -> String {
+        if self.is_open(fold) {
+            return self.with(|view| view.open.retain(|open| *open != fold)).address();
+        }
+        format!("{}#{fold}", self.with(|view| view.open.push(fold)).address())
+    }
+
+    /// The text and address of each link to another view.
+    pub(super) fn alternatives(&self) -> Vec<(&'static str, String)> {
+        let mut links = vec![("Refresh now", self.address())];
+        let mut add = |text, change: fn(&mut Self)| links.push((text, self.with(change).address()));
+
+        if self.refreshes() {
+            add("Do not refresh", |view| view.is_paused = true);
+        } else if !self.options.refresh.is_zero() {
+            add("Refresh automatically", |view| (view.is_paused, view.has_form) = (false, false));
+        }
+        if self.hides_down {
+            add("Show nodes that are down", |view| view.hides_down = false);
+        }
+        if !self.scope.is_empty() {
+            add("Show all names", |view| view.scope.clear());
+        }
+        links
     }
 
     /// A relative link to a path of this listener, so that a proxy may serve it under a prefix.
@@ -80,6 +127,7 @@ impl<'a> View<'a> {
         address.push_str(modifiers);
         fields.push(("scope", self.scope.clone()));
         fields.extend(self.minutes.map(|minutes| ("minutes", minutes.to_string())));
+        fields.extend(self.open.iter().map(|fold| ("open", (*fold).to_owned())));
         fields.retain(|(_, value)| !value.is_empty());
         for (at, (name, value)) in fields.iter().enumerate() {
             address.extend([if at == 0 { "?" } else { "&" }, name, "=", &encode(value)]);
@@ -97,8 +145,8 @@ mod tests {
         let options = StatsOptions::default();
         let again =
             |target| View::of(&options, &StatsRequest::parse(&options, "GET", target)).address();
-        let all = "/stats;up;no-maint;norefresh;change?scope=a%3Bb%0D%0A%22&minutes=5";
+        let all = "/stats;up;no-maint;norefresh;change?scope=a%3Bb%0D%0A%22&minutes=5&open=events";
         assert_eq!(again(all), format!(".{all}"));
-        assert_eq!(again("/stats;st=DONE;x?minutes=7&s=n1"), "./stats");
+        assert_eq!(again("/stats;st=DONE;x?minutes=7&s=n1&open=x"), "./stats");
     }
 }

@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::time;
-use tocsin_service::health::Flow;
+use tocsin_service::health::{DeliveryCounts, Flow};
 
 use super::deliveries::DeliveryReader;
-use super::deliveries::state::{Delivery, DeliveryState, Target};
+use super::deliveries::state::{Delivery, DeliveryState, Mute, Target};
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
 use crate::engine::tables::alerts::AlertRef;
@@ -25,6 +25,8 @@ const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Backlog {
     pub(crate) flow: Flow,
+    /// Without the failing receivers.
+    pub(crate) counts: DeliveryCounts,
     /// Includes resolved alerts.
     pub(crate) stored_alerts: usize,
     /// By the names of receiver and integration.
@@ -53,7 +55,10 @@ impl Shared {
             shared: self,
             now: self.clock.now(),
             coverage: self.coverage(),
-            pending: HashSet::new(),
+            waiting: HashSet::new(),
+            due: HashSet::new(),
+            out_of_hours: HashSet::new(),
+            unmuted: Vec::new(),
             failing: HashSet::new(),
             at_fallbacks: active.fallbacks().map(|one| (&*one.receiver, HashSet::new())).collect(),
             backlog: Backlog::default(),
@@ -65,9 +70,7 @@ impl Shared {
         }
 
         census.add_fallbacks(&active);
-        census.backlog.flow.pending = census.pending.difference(&census.failing).count() as u64;
-        census.backlog.flow.failing = census.failing.len() as u64;
-        census.backlog
+        census.finish()
     }
 }
 
@@ -76,8 +79,14 @@ struct Census<'a> {
     now: Timestamp,
     coverage: IngestCoverage,
     /// These are sets, since an alert may be in several groups.
-    pending: HashSet<Fingerprint>,
+    waiting: HashSet<Fingerprint>,
+    due: HashSet<Fingerprint>,
+    /// A part of `due`.
     failing: HashSet<Fingerprint>,
+    /// The alerts that a time interval mutes for some receiver.
+    out_of_hours: HashSet<Fingerprint>,
+    /// The alerts that are neither muted nor waiting for some receiver.
+    unmuted: Vec<Fingerprint>,
     /// The alerts of which each fallback receiver has been notified, also by a route of its own.
     at_fallbacks: HashMap<&'a str, HashSet<Fingerprint>>,
     backlog: Backlog,
@@ -88,13 +97,21 @@ impl Census<'_> {
         self.backlog.stored_alerts += 1;
         if self.fires(alert) {
             self.backlog.flow.firing += 1;
-            self.backlog.flow.muted += u64::from(self.is_muted(alert));
+            self.backlog.counts.muted += usize::from(self.is_muted(alert));
         }
     }
 
     fn add_group(&mut self, deliveries: &[Delivery]) {
-        let waits = |one: &&Delivery| matches!(one.state, DeliveryState::Waiting { .. });
-        self.pending.extend(deliveries.iter().filter(waits).map(|one| one.alert));
+        for Delivery { alert, state, fires, .. } in deliveries {
+            match state {
+                DeliveryState::Muted(Mute::Hours(_)) if *fires => {
+                    _ = self.out_of_hours.insert(*alert)
+                }
+                DeliveryState::Muted(_) | DeliveryState::NoIntegration => {}
+                DeliveryState::Waiting { .. } => _ = self.waiting.insert(*alert),
+                _ => self.unmuted.push(*alert),
+            }
+        }
 
         for same in deliveries.chunk_by(|one, next| Arc::ptr_eq(&one.target, &next.target)) {
             self.add_notified(same);
@@ -124,9 +141,9 @@ impl Census<'_> {
         let target = &oldest.target;
         let alerts = owed.map(|one| one.alert);
 
-        match target.failure {
-            Some(_) => self.failing.extend(alerts.clone()),
-            None => self.pending.extend(alerts.clone()),
+        self.due.extend(alerts.clone());
+        if target.failure.is_some() {
+            self.failing.extend(alerts.clone());
         }
 
         let late =
@@ -155,6 +172,23 @@ impl Census<'_> {
             let taken = Vec::from_iter(all.filter(|alert| notified.contains(alert)));
             owed.fallback = (!taken.is_empty()).then(|| (name.clone(), taken));
         }
+    }
+
+    fn finish(mut self) -> Backlog {
+        for alert in self.unmuted.iter().chain(&self.waiting) {
+            self.out_of_hours.remove(alert);
+        }
+
+        let Backlog { flow, counts, .. } = &mut self.backlog;
+        counts.due = self.due.len();
+        counts.waiting = self.waiting.difference(&self.due).count();
+        flow.pending = (counts.waiting + counts.due - self.failing.len()) as u64;
+        flow.failing = self.failing.len() as u64;
+
+        // The flow does not count time intervals as mutes.
+        flow.muted = counts.muted as u64;
+        counts.muted += self.out_of_hours.len();
+        self.backlog
     }
 
     fn is_late(&self, due_since: Timestamp) -> bool {
