@@ -31,7 +31,7 @@ await test(async (t) => {
   // Typing filters at once; the address changes on Enter.
   await page.locator('#filter').fill('disk');
   await eventually('only disks are left', async () => {
-    const names = await page.locator('.alert .name').allInnerTexts();
+    const names = await page.locator('.alert .description').allInnerTexts();
     return names.length > 0 && names.every((name) => name.startsWith('Disk of'));
   });
   await page.keyboard.press('Enter');

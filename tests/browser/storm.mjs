@@ -38,7 +38,7 @@ async function causeIsOnTheFirstScreen(t) {
     for (const line of await page.locator('.group, .folded').all()) assert.ok((await line.boundingBox()).height < 45, 'one line');
     assert.match(await page.locator('.overview').innerText(), /rack=r12 5\d %/);
     await group(page, 'NodeDown').locator('summary').first().click();
-    assert.equal(await group(page, 'NodeDown').locator('.alert .name').first().innerText(), 'NodeDown on node-11', 'the oldest first');
+    assert.equal(await group(page, 'NodeDown').locator('.alert .description').first().innerText(), 'NodeDown on node-11', 'the oldest first');
     if (script) await look(page, `open-${theme}-${width}`);
     assert.equal(await page.locator('.folded').count(), 3);
     await page.locator('.folded:has-text("20 × CertificateExpired")').click();
@@ -54,7 +54,11 @@ async function nothingMoves(t) {
   await page.evaluate(() => {
     globalThis.shifts = [];
     new PerformanceObserver((list) => {
-      for (const { sources } of list.getEntries()) shifts.push(...sources.map(({ node }) => (node?.outerHTML ?? node?.data ?? '').slice(0, 120)));
+      // The marks and the line of state change their words, but must move nothing else.
+      const moved = list.getEntries().flatMap(({ sources }) => sources.map(({ node }) => node));
+      const isLive = (node) => (node?.closest ? node : node?.parentNode)?.closest('[data-live]');
+      const shown = (node) => (node?.outerHTML ?? node?.data ?? '').slice(0, 120);
+      shifts.push(...moved.filter((node) => !isLive(node)).map(shown));
     }).observe({ type: 'layout-shift' });
   });
   let x = 0;

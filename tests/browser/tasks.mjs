@@ -52,6 +52,7 @@ const tasks = {
   },
   async 'silence a whole service until the morning and see what it covers'(page, me) {
     await page.goto(`${base}/alerts?silenced=true&inhibited=true`);
+    await me.click('.alert:has-text("checkout") summary');
     await me.click('button.chip:has-text("checkout")');
     await page.locator('.chosen').first().waitFor();
     await me.click('text=Silence these alerts');
@@ -66,7 +67,7 @@ const tasks = {
     const id = page.url().match(/silences\/([0-9a-f-]{36})/)[1];
     assert.match((await api(`silence/${id}`)).endsAt, /T09:00:00/);
     await expire(base, id);
-    return 6;
+    return 7;
   },
   async 'find and end a forgotten silence'(page, me) {
     const id = await silence(base, [['service', 'forgotten']], { comment: 'Old and forgotten', createdBy: 'gone', hours: 90 });
@@ -101,7 +102,6 @@ const tasks = {
   },
   async 'share exactly this view'(page, me) {
     await page.goto(base);
-    await me.click('.more-filters > summary');
     await me.click('.sevs .sev.warning');
     await page.locator('.chosen').first().waitFor();
     const link = await page.locator('a:has-text("Link to this view")').getAttribute('href');

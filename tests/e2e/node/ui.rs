@@ -12,7 +12,7 @@ use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, tocsin};
 use crate::harness::{eventually, http};
-use tocsin_testkit::Process;
+use tocsin_testkit::{Process, Reply, Server};
 
 /// Several teams; one receiver has an integration that nobody listens to.
 const CONFIG: &str = r#"
@@ -112,6 +112,32 @@ fn open_pages_keep_up_and_leave_their_reader_alone() {
 }
 
 #[test]
+fn each_alert_is_one_line_below_a_state_that_stays_true() {
+    let sink = Sink::start();
+    let hanging = Server::start([Reply::hang()]);
+    let config = format!(
+        "
+route:
+  receiver: ops
+  group_by: [alertname]
+  group_wait: 2s
+  group_interval: 1h
+  routes:
+  - {{matchers: [alertname=Night], mute_time_intervals: [always]}}
+  - {{matchers: [alertname=Hangs], receiver: slow}}
+receivers:
+- {{name: ops, webhook_configs: [url: '{}']}}
+- {{name: slow, webhook_configs: [url: '{}']}}
+time_intervals: [{{name: always, time_intervals: [{{}}]}}]",
+        sink.url(),
+        hanging.url("/"),
+    );
+
+    let node = start_with(&config, &[], "/-/ready");
+    browse("list", &json!({"base": address(node.port)}));
+}
+
+#[test]
 fn old_links_lead_on_under_a_prefix_and_other_sites_cannot_write() {
     let node = start(&["--web.external-url=http://tocsin.example/a/b/"], "/a/b/-/ready");
     let open = start(&["--web.cors.origin=http://localhost:.*"], "/-/ready");
@@ -194,10 +220,10 @@ fn muted_alerts_are_muted_however_they_are_grouped() {
     });
     for grouping in ["by=instance", "by=none", "group=team&customGrouping=true"] {
         let page = node.page(&format!("/alerts?{grouping}"));
-        assert!(told(&page) && !page.contains(">Expires</a>"), "{grouping}: {page}");
+        assert!(told(&page) && !page.contains("Select Expires:"), "{grouping}: {page}");
         let page = node.page(&format!("/alerts?{grouping}&muted=true"));
         let is_muted = page.contains(">muted</span> during always");
-        assert!(page.contains(">Expires</a>") && is_muted, "{grouping}");
+        assert!(page.contains("Select Expires:") && is_muted, "{grouping}");
         assert_eq!(page.matches(">muted</span>").count(), 1, "{grouping}: {page}");
     }
 }

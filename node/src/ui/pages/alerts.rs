@@ -6,17 +6,19 @@ use std::sync::Arc;
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
 use tocsin_core::rights::Role;
 use tocsin_core::route::Routes;
 use tocsin_go::regex::quote_meta;
+use tocsin_service::health::answers::{self, Answer};
 use tocsin_service::web::Body;
 
 use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertView;
 use crate::message::{ENVIRONMENTS, severity_rank};
+use crate::ui::parts::alert_line::{self, AlertLine};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::group_state::card_of;
@@ -65,7 +67,7 @@ struct AlertsPage {
     params: AlertsParams,
     total: usize,
     states: Vec<Toggle>,
-    severities: Vec<SeverityCount>,
+    state: StateLine,
     filters: Vec<Chosen>,
     hidden: Vec<(&'static str, String)>,
     receivers: Vec<Choice>,
@@ -97,6 +99,36 @@ struct AlertsPage {
     json: String,
     /// When this page was made: buttons for groups are about alerts that it shows.
     seen: Timestamp,
+}
+
+/// The line above the list. Its counts follow the filter; its answers are about all alerts.
+struct StateLine {
+    severities: Vec<SeverityCount>,
+    unowned: usize,
+    unowned_link: String,
+    arrival: Answer,
+    /// Takes the place of the arrival's sentence, unless that names a fault.
+    last_arrival: Option<When>,
+    delivery: Answer,
+}
+
+impl StateLine {
+    fn new(frame: &Frame, params: &AlertsParams, survey: &Survey, now: Timestamp) -> Self {
+        let severities = survey.severities().into_iter().take(SEVERITIES_MAX);
+        let last = answers::last_arrival(&frame.report.members);
+        let arrival = answers::arrival(&frame.report, last, now);
+
+        Self {
+            severities: severities.map(|one| severity_count(params, one)).collect(),
+            unowned: survey.unacknowledged,
+            unowned_link: params.link_with(|params| params.acknowledged = false),
+            last_arrival: last
+                .filter(|_| arrival.class != "down")
+                .map(|at| When::distance(at, now)),
+            arrival,
+            delivery: answers::delivery(&frame.report),
+        }
+    }
 }
 
 enum ListItem {
@@ -141,6 +173,9 @@ struct Choice {
 }
 
 struct ShownGroup {
+    labels: Arc<Labels>,
+    /// The names of the labels that tell its rows apart.
+    telling: BTreeSet<String>,
     /// The name of its alerts; else its labels, or why it has none.
     title: String,
     /// What else a collapsed group says: the first summary, after the names of its alerts unless
@@ -184,14 +219,18 @@ impl ShownGroup {
         self.acknowledged == self.count
     }
 
+    /// The name and the label of the group's button.
+    fn action(&self) -> (&'static str, &'static str) {
+        if self.is_acknowledged() { ("withdraw", "Withdraw") } else { ("take", "I'm on it") }
+    }
+
     /// The next escalation among its rows.
     fn escalation(&self) -> Option<When> {
         self.rows.iter().filter_map(|row| Some(row.escalation.as_ref()?.1)).min()
     }
 
-    /// The shared labels that are shown at once, and the folded ones.
-    fn shared_labels(&self) -> (Vec<&Chip>, Vec<&Chip>) {
-        labels::folded(&self.shared, self.rows.first().map_or(&[], |row| &row.place))
+    fn line<'a>(&self, row: &'a AlertRow) -> AlertLine<'a> {
+        AlertLine::new(row, &self.labels, &self.telling)
     }
 
     fn class(&self) -> &'static str {
@@ -249,11 +288,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             resolved: resolved.filter(|one| params.passes_acknowledged(one)).count(),
             suppressed: survey.suppressed,
             states: toggles(&params, &survey),
-            severities: severities
-                .iter()
-                .take(SEVERITIES_MAX)
-                .map(|one| severity_count(&params, one))
-                .collect(),
+            state: StateLine::new(&f, &params, &survey, request.now),
             filters: chosen(&params),
             hidden,
             receivers: receivers(app, &params),
@@ -420,10 +455,12 @@ fn shown_group(
     let mut place = group_place(group, &rows, &shared);
     place.retain(|chip| environments.iter().all(|mixed| mixed.name != chip.name));
 
-    labels::tell_apart(&mut rows);
+    let telling = labels::tell_apart(&mut rows);
     let (title, lead) = heading(params, group, &rows);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
     ShownGroup {
+        labels: Arc::clone(&group.labels),
+        telling,
         title,
         lead,
         place,

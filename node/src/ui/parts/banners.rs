@@ -5,7 +5,6 @@ use tocsin_service::health::{Code, Finding, Severity, relay};
 
 use super::link;
 use super::when::When;
-use crate::app::App;
 
 /// Findings about undelivered notifications, which come before all others.
 const UNDELIVERED: [Code; 3] =
@@ -20,7 +19,7 @@ pub(crate) struct Banner {
     pub(crate) to: String,
 }
 
-pub(crate) fn banners(app: &App) -> Vec<Banner> {
+pub(crate) fn banners(mut findings: Vec<Finding>) -> Vec<Banner> {
     let banner = |finding: Finding| Banner {
         kind: if finding.severity == Severity::Error { "bad" } else { "odd" },
         since: finding.since.as_ref().and_then(|since| since.parse().ok()).map(When::moment),
@@ -28,7 +27,6 @@ pub(crate) fn banners(app: &App) -> Vec<Banner> {
         finding,
     };
 
-    let mut findings = app.health.findings();
     findings.sort_by_key(|finding| !UNDELIVERED.iter().any(|code| finding.is(*code)));
     findings.into_iter().map(banner).collect()
 }

@@ -9,6 +9,7 @@ use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::rights::Role;
+use tocsin_service::health::Report;
 use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
@@ -35,6 +36,8 @@ pub(crate) struct Frame {
     pub(crate) health: &'static str,
     pub(crate) peers: String,
     pub(crate) banners: Vec<Banner>,
+    /// Empty if only the main part is requested.
+    pub(crate) report: Report,
     /// How many alerts of other teams the action before this page has left out.
     pub(crate) left_out: usize,
     pub(crate) now: When,
@@ -65,16 +68,20 @@ impl Frame {
         let up = request.path.len().saturating_sub(1) + usize::from(is_slashed);
         let root = if up == 0 { "./".to_owned() } else { "../".repeat(up) };
         let brief = request.query.last("part") == "list";
+        let versions = if brief { String::new() } else { PageVersions::now(app).text() };
+        let report = if brief { Report::default() } else { app.health.report() };
+
         Self {
             root,
             section,
             topics,
-            versions: if brief { String::new() } else { PageVersions::now(app).text() },
-            css: &STYLE.name,
-            js: &SCRIPT.name,
+            versions,
+            css: &STYLE.plain.name,
+            js: &SCRIPT.plain.name,
             health,
             peers,
-            banners: if brief { Vec::new() } else { banners(app) },
+            banners: banners(report.findings.clone()),
+            report,
             left_out: request.query.last("left_out").parse().unwrap_or(0),
             now: When::moment(request.now),
             node: called(&view, &view.name),
@@ -150,7 +157,7 @@ pub(crate) fn page_with(
         }
     };
     let packs = html.len() > 1024 && accepts_gzip(request.head);
-    let body: Bytes = if packs { gzip(html.as_bytes(), 1) } else { html.into() };
+    let body: Bytes = if packs { gzip(html.as_bytes(), 2) } else { html.into() };
     let mut answer = Response::new(Body::full(body));
     *answer.status_mut() = status;
     let headers = answer.headers_mut();

@@ -102,28 +102,9 @@ pub(crate) struct Note {
     pub(crate) is_link: bool,
 }
 
-/// Splits ranked labels into those shown at once, which include the `place`, and the folded ones.
-pub(crate) fn folded<'a>(chips: &'a [Chip], place: &[Chip]) -> (Vec<&'a Chip>, Vec<&'a Chip>) {
-    /// Up to this many short labels are all shown. Of more, the most telling ones are.
-    const FEW: usize = 4;
-    const FEW_MAX_BYTES: usize = 72;
-    const TELLING: usize = 2;
-
-    let mut shown = Vec::from_iter(chips);
-    let bytes: usize = chips.iter().map(|chip| chip.name.len() + chip.value.len()).sum();
-    if shown.len() <= TELLING || (shown.len() <= FEW && bytes <= FEW_MAX_BYTES) {
-        return (shown, Vec::new());
-    }
-
-    let mut others = Vec::from_iter(shown.extract_if(.., |chip| !place.contains(chip)));
-    shown.extend(others.drain(..TELLING.saturating_sub(shown.len())));
-
-    others.sort_by_key(|chip| (is_internal(&chip.name), *chip));
-    (shown, others)
-}
-
-/// Adds labels to the places of all rows, until the rows of different alerts differ.
-pub(crate) fn tell_apart(rows: &mut [AlertRow]) {
+/// Adds labels to the places of all rows, until the rows of different alerts differ. Returns the
+/// names of the labels that tell the rows apart.
+pub(crate) fn tell_apart(rows: &mut [AlertRow]) -> BTreeSet<String> {
     let mut names = BTreeSet::<String>::new();
 
     for (index, row) in rows.iter().enumerate() {
@@ -145,6 +126,7 @@ pub(crate) fn tell_apart(rows: &mut [AlertRow]) {
         let missing = Vec::from_iter(telling.filter(|chip| !row.place.contains(chip)).cloned());
         row.place.extend(missing);
     }
+    names
 }
 
 /// A link of an alert: its runbook, another address among its annotations, its expression in Prometheus.

@@ -1,5 +1,6 @@
 //! What several pages share. No part imports a page; `tests/repo/tidy.rs` checks that.
 
+pub(super) mod alert_line;
 pub(super) mod assets;
 pub(super) mod attempts;
 pub(super) mod banners;

@@ -1,0 +1,92 @@
+//! What the one line of an alert shows in a list, and what a tap opens.
+
+use std::collections::BTreeSet;
+
+use tocsin_core::label::Labels;
+
+use super::labels::{AlertRow, Chip};
+use crate::message::ENVIRONMENTS;
+
+/// The number of colours for environments in `alerts.css`.
+const COLOURS: usize = 7;
+
+pub(crate) struct AlertLine<'a> {
+    pub(crate) environments: Vec<&'a Chip>,
+    /// What is failing, after the alert's name if the group's heading lacks that.
+    pub(crate) subject: String,
+    /// Further labels that name the alert, or tell it from the other rows.
+    pub(crate) labels: Vec<&'a Chip>,
+    pub(crate) text: &'a str,
+    /// The summary or description that the line does not show.
+    pub(crate) folded_text: &'a str,
+    pub(crate) folded_labels: Vec<&'a Chip>,
+}
+
+impl<'a> AlertLine<'a> {
+    /// `heading` has the group's labels, and `telling` names the labels that tell its rows apart.
+    pub(crate) fn new(row: &'a AlertRow, heading: &Labels, telling: &BTreeSet<String>) -> Self {
+        let (environments, mut labels): (Vec<_>, Vec<_>) =
+            row.place.iter().partition(|chip| ENVIRONMENTS.contains(&&*chip.name));
+        let [text, folded_text] = by_relevance(&row.summary, row.description(), &labels);
+
+        let subject = match (!labels.is_empty()).then(|| labels.remove(0)) {
+            Some(chip) if !heading.get("alertname").is_empty() => chip.value.clone(),
+            Some(chip) if !heading.has(&chip.name) => format!("{} {}", row.name, chip.value),
+            _ => row.name.clone(),
+        };
+
+        // A narrow window cuts the text, so the text does not count as telling rows apart.
+        labels.retain(|chip| {
+            telling.contains(&chip.name) || !(heading.has(&chip.name) || text.contains(&chip.value))
+        });
+
+        let is_folded = |chip: &&Chip| !labels.contains(chip) && !environments.contains(chip);
+        let folded_labels = row.chips.iter().filter(is_folded).collect();
+        Self { environments, subject, labels, text, folded_text, folded_labels }
+    }
+}
+
+/// The description comes first, unless only the summary says what is failing.
+fn by_relevance<'a>(summary: &'a str, description: &'a str, place: &[&Chip]) -> [&'a str; 2] {
+    let names_place = |text: &str| place.iter().any(|chip| text.contains(&chip.value));
+
+    if description.is_empty() || (names_place(summary) && !names_place(description)) {
+        return [summary, description];
+    }
+    [description, summary]
+}
+
+/// The number of an environment's colour, which is the same on every page and node.
+///
+/// Unlike a hash, a sum keeps `prod` and `staging` apart whatever else the two names share.
+pub(crate) fn colour(environment: &str) -> usize {
+    environment.bytes().map(usize::from).sum::<usize>() % COLOURS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn production_has_another_colour_than_its_neighbours() {
+        for production in ["prod", "production"] {
+            for other in ["staging", "stage", "stg", "preprod", "test", "qa", "uat", "dev"] {
+                assert_ne!(colour(&format!("{production}-eu1")), colour(&format!("{other}-eu1")));
+            }
+        }
+        assert_ne!(colour("prod-eu1"), colour("prod-eu2"));
+    }
+
+    #[test]
+    fn the_text_that_names_the_subject_is_shown() {
+        for (summary, description, expected) in [
+            ("A disk is full.", "db-1 has 2 % left.", "db-1 has 2 % left."),
+            ("A disk is full.", "2 % are left.", "2 % are left."),
+            ("db-1 is full.", "Read the runbook.", "db-1 is full."),
+            ("A disk is full.", "", "A disk is full."),
+        ] {
+            let [shown, _] = by_relevance(summary, description, &[&Chip::whole("host", "db-1")]);
+            assert_eq!(shown, expected);
+        }
+    }
+}
