@@ -34,6 +34,7 @@ use crate::ui::parts::link;
 use crate::ui::parts::outages::OutageList;
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::params::{Age, AlertsParams};
+use crate::ui::parts::place::mixed_environments;
 use crate::ui::parts::survey::{Survey, TextCounts};
 
 /// Alerts that the page lists.
@@ -130,6 +131,8 @@ pub(super) struct AcknowledgePage<'a> {
     is_all: bool,
     /// The labels that all alerts have.
     shared: Vec<Chip>,
+    /// The environments in which the alerts differ, including those of folded alerts.
+    environments: Vec<Chip>,
     /// The visitor; empty if not known.
     name: &'a str,
     rows: Vec<AlertRow>,
@@ -179,6 +182,7 @@ impl<'a> AcknowledgePage<'a> {
             silence: None,
             is_all: button.is_all(),
             shared,
+            environments: mixed_environments(&app.engine, alerts),
             name: known_name(request).unwrap_or_default(),
             rows,
             names,
@@ -195,6 +199,27 @@ impl<'a> AcknowledgePage<'a> {
     /// The alerts that are not folded: the button must stay on the first screen of a phone.
     fn open_rows(&self) -> usize {
         if self.rows.iter().all(|row| row.description().is_empty()) { 2 } else { 1 }
+    }
+
+    fn heading(&self) -> String {
+        let owners = &self.owners;
+        let alerts = match self.affected {
+            _ if self.count == 0 => return self.ending().to_owned(),
+            0 if self.forbidden == 0 => return format!("Acknowledged by {owners}"),
+            0 => return "Not acknowledged yet".to_owned(),
+            1 => "this alert".to_owned(),
+            count => format!("these {count} alerts"),
+        };
+
+        if self.takes_over() && !owners.is_empty() {
+            format!("{} {alerts} from {owners}?", self.verb())
+        } else {
+            format!("{} {alerts}?", self.verb())
+        }
+    }
+
+    fn verb(&self) -> &'static str {
+        if self.takes_over() { "Take over" } else { "Acknowledge" }
     }
 
     /// The heading when no alert fires any more. An outage knows how its last alert has ended.
