@@ -118,6 +118,12 @@ pub(crate) fn short_line(text: &str, max_chars: usize) -> String {
     one_line(&TextLimit::chars(max_chars).cut(text, ""))
 }
 
+/// A text of bounded length that keeps its line breaks, but no blank lines and no indentation.
+pub(crate) fn short_lines(text: &str, max_chars: usize) -> String {
+    let text = TextLimit::chars(max_chars).cut(text, "");
+    Vec::from_iter(text.lines().map(one_line).filter(|line| !line.is_empty())).join("\n")
+}
+
 /// The first few of some short texts, such as `a, b and 7 more`.
 pub(crate) fn listed<'a>(texts: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
     let more = texts.len().saturating_sub(max);

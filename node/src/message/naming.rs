@@ -3,7 +3,7 @@
 use super::Kv;
 use super::cut::{TextLimit, one_line, short_line};
 use super::labels::{Relevance, is_opaque};
-use super::subject::{HOSTS, without_port};
+use super::subject::{HOSTS, is_exporter, without_port};
 
 /// Labels that tell installations apart, in which the names of hosts and namespaces may repeat.
 pub(crate) const ENVIRONMENTS: [&str; 3] = ["cluster", "env", "environment"];
@@ -13,17 +13,9 @@ const TITLE_USUAL_CHARS: usize = 80;
 const TITLE_LONG_CHARS: usize = 130;
 const GUESSES_MAX: usize = 3;
 
-/// Labels that a title has anyway, or that describe only the monitoring.
-const NOT_IN_TITLE: [&str; 8] = [
-    "alertname",
-    "severity",
-    "prometheus",
-    "endpoint",
-    "metrics_path",
-    "uid",
-    "datasource_uid",
-    "ref_id",
-];
+/// Labels that describe only the monitoring.
+const MONITORING: [&str; 6] =
+    ["prometheus", "endpoint", "metrics_path", "uid", "datasource_uid", "ref_id"];
 
 type Label<'a> = (&'a str, &'a str);
 
@@ -112,7 +104,16 @@ fn candidates<'a>(
 }
 
 pub(super) fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
-    !NOT_IN_TITLE.contains(&name) || relevance.is_quoted(name)
+    let is_in_head = matches!(name, "alertname" | "severity");
+    !is_in_head && (!MONITORING.contains(&name) || relevance.is_quoted(name))
+}
+
+/// Whether a label says only how the problem was measured.
+pub(super) fn is_about_monitoring(relevance: &Relevance<'_>, name: &str) -> bool {
+    let names_exporter = name == "job" && is_exporter(relevance.get(name));
+
+    (MONITORING.contains(&name) || names_exporter || relevance.is_minor(name))
+        && !relevance.is_quoted(name)
 }
 
 /// `worker-07:9100` adds nothing to `worker-07`.

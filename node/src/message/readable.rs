@@ -1,42 +1,24 @@
-//! The texts of `--notify.style=readable`. Their length does not grow with the number of alerts.
+//! The texts of `--notify.style=readable`. Their length is bounded, whatever the number of alerts.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 use askama::Template;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use tocsin_core::matcher::Matcher;
 use tocsin_core::time;
-use url::form_urlencoded;
 
-use super::cut::{TextLimit, distinct, is_blank, listed, short_line};
-use super::markup::fits_a_message;
-use super::naming::suits_a_title;
-use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
+use super::cut::{TextLimit, short_line};
+use super::differences::{in_order, news, relevance, resolved, shared_labels};
+use super::links::Links;
+use super::naming::is_about_monitoring;
+use super::notice::notice_line;
+use super::problems::{AlertLine, Problems, description, gist};
 use super::title::Title;
-use super::{Alert, Data, Kv, Markup, Relevance, is_internal, is_mild, is_web, severity_rank};
+use super::{Alert, Data, Kv, Markup, is_mild};
 
 /// Only very long essential labels reach this length.
 const TITLE_MAX_CHARS: usize = 240;
-/// Distinct descriptions in one message, and the characters that they share.
-const PROBLEMS_MAX: usize = 3;
-const PROBLEMS_MAX_CHARS: usize = 600;
-/// Up to this many alerts get a line each. More are summarised by label, in as many lines.
-const LINES_MAX: usize = 5;
-const LINE_MAX_CHARS: usize = 200;
-const VALUES_MAX: usize = 3;
 const LABELS_MAX_CHARS: usize = 400;
-/// Some services cut longer links.
-const LINK_MAX_BYTES: usize = 500;
-/// A graph's URL holds a whole query. In plain text, a long one would crowd out the message.
-const PLAIN_SOURCE_MAX_BYTES: usize = 250;
-const EMAIL_SOURCE_MAX_BYTES: usize = 8000;
-
-/// The annotations that say what is wrong, in detail and in short. The first one that is set
-/// counts. In `Error`, Grafana says why a rule's query has failed.
-const DESCRIPTION_NAMES: [&str; 5] = ["Error", "description", "summary", "message", "title"];
-pub(crate) const SUMMARY_NAMES: [&str; 5] = ["summary", "message", "title", "description", "Error"];
 
 /// The parts of a message, as plain text.
 pub(crate) struct Readable {
@@ -46,18 +28,15 @@ pub(crate) struct Readable {
     is_mild: bool,
     /// The alerts that a follow-up adds.
     news: Option<String>,
-    problems: Vec<String>,
+    gist: Option<String>,
+    problems: Problems,
     period: String,
-    differences: Vec<String>,
     /// The resolved alerts of a firing message.
     resolved: Option<String>,
-    references: Vec<(&'static str, String)>,
-    /// The graph of the most severe alert that has one.
-    source: Option<String>,
-    link_label: &'static str,
-    /// Leads to the alerts of the message.
-    pub(crate) link: String,
+    links: Links,
+    /// The line `Labels:`; empty if no labels are left for it.
     labels: String,
+    brief_labels: String,
     notice: String,
 }
 
@@ -71,29 +50,33 @@ impl Readable {
     pub(crate) fn new(data: &Data, now: Timestamp, zone: &TimeZone) -> Self {
         // A firing message is about its firing alerts.
         let (alerts, others): (Vec<_>, Vec<_>) =
-            in_order(&data.alerts).partition(|alert| alert.status == data.status);
+            in_order(data.alerts.iter()).partition(|alert| alert.status == data.status);
         let shared = shared_labels(&alerts);
-        let acknowledge_link = data.acknowledge_link();
-        let title_parts = Title::new(data, &alerts, &shared);
 
-        let labels = shared.iter().map(|(name, value)| format!("{name}={value}"));
+        let title_parts = Title::new(data, &alerts, &shared);
+        let title = title_parts.within(TextLimit::chars(TITLE_MAX_CHARS));
+        let in_title = title_parts.labels_in(&title);
+
         Self {
-            title: title_parts.within(TextLimit::chars(TITLE_MAX_CHARS)),
+            labels: label_line(shared.iter()),
+            brief_labels: brief_label_line(&alerts, &shared, &in_title),
+            title,
             title_parts,
             is_live: data.is_live(),
             is_mild: is_mild(&data.alerts),
             news: news(data, &alerts, &shared),
-            problems: problems(&alerts),
+            gist: gist(&alerts),
+            problems: Problems::new(&alerts, &shared),
             period: period(data, &alerts, now, zone),
-            differences: differences(&alerts, &shared),
             resolved: resolved(&others, &shared),
-            references: references(&alerts),
-            source: source(&alerts),
-            link_label: acknowledge_link.map_or("View alerts", |_| ACKNOWLEDGE_LABEL),
-            link: acknowledge_link.map_or_else(|| alerts_link(data), str::to_owned),
-            labels: short_line(&Vec::from_iter(labels).join(", "), LABELS_MAX_CHARS),
+            links: Links::new(data, &alerts),
             notice: notice_line(data.notices()),
         }
+    }
+
+    /// The message for a chat that shows [`Readable::title`].
+    pub(crate) fn with_brief_labels(self) -> Self {
+        Self { labels: self.brief_labels.clone(), ..self }
     }
 
     /// The title for a service that takes less than [`Readable::title`].
@@ -101,58 +84,61 @@ impl Readable {
         self.title_parts.within(limit)
     }
 
+    /// Leads to the alerts of the message.
+    pub(crate) fn link(&self) -> &str {
+        &self.links.main
+    }
+
     /// The title and what is wrong, for services that show one line.
     pub(crate) fn line(&self) -> String {
-        let parts = [Some(&self.title), self.news.as_ref(), self.problems.first()];
+        let parts = [Some(&self.title), self.news.as_ref(), self.gist.as_ref()];
         Vec::from_iter(parts.into_iter().flatten().map(String::as_str)).join(" | ")
     }
 
     pub(crate) fn body(&self, markup: Markup) -> String {
-        let mut blocks = [self.story(markup), self.links(markup), self.label_line(markup)].to_vec();
-        blocks.retain(|block| !block.is_empty());
-        blocks.join(markup.line_break())
+        let story = self.story(&self.problems, markup);
+        joined([story, self.links.text(markup), markup.text(&self.labels)], markup)
     }
 
-    /// The notices and the body as plain text, for a custom payload. The links are cut last.
+    /// Cut forms of the body, the best first. The labels go, then texts get shorter, and then
+    /// lines go. A link goes only if it leaves no room for a single line.
+    pub(crate) fn cut_bodies(&self, markup: Markup) -> impl Iterator<Item = String> {
+        successors(Some(self.links.clone()), Links::fewer).flat_map(move |links| {
+            successors(Some(self.problems.clone()), Problems::shorter).map(move |problems| {
+                joined([self.story(&problems, markup), links.text(markup)], markup)
+            })
+        })
+    }
+
+    /// The notices and the body as plain text, for a custom payload.
     pub(super) fn text_within(&self, limit: TextLimit) -> String {
         let plain = Markup::default();
-        let links = format!("\n{}", self.links(plain));
-        let story = format!("{}\n{}", self.notice, self.story(plain));
+        let with_notice = |body| joined([self.notice.clone(), body], plain);
+        let bodies = [self.body(plain)].into_iter().chain(self.cut_bodies(plain));
 
-        let story = limit.after(&links).cut(story.trim_start(), "");
-        let text = format!("{story}{links}\n{}", self.label_line(plain));
-        limit.prefix(text.trim_end()).to_owned()
+        bodies.map(with_notice).find(|text| limit.fits(text)).unwrap_or_else(|| {
+            let link = format!("\n{}", plain.link(self.links.main_label, self.link()));
+            limit.cut(&with_notice(self.body(plain)), &link)
+        })
     }
 
-    fn story(&self, markup: Markup) -> String {
-        let texts = self.news.iter().chain(&self.problems);
-        let mut blocks = Vec::from_iter(texts.map(|text| markup.text(text)));
-        blocks.push(markup.text(&self.period));
+    fn story(&self, problems: &Problems, markup: Markup) -> String {
+        let list = |items: &[String]| {
+            Vec::from_iter(items.iter().map(|item| format!("- {}", markup.text(item)))).join("\n")
+        };
 
-        let items = self.differences.iter().map(|line| format!("- {}", markup.text(line)));
-        blocks.extend(Some(Vec::from_iter(items).join("\n")).filter(|list| !list.is_empty()));
-        blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
-        blocks.join(markup.line_break())
-    }
+        let texts = self.news.iter().chain(&problems.texts).flat_map(|text| text.lines());
+        let mut blocks = Vec::from_iter(texts.map(|line| markup.text(line)));
 
-    fn links(&self, markup: Markup) -> String {
-        let references = self.references.iter().map(|(label, url)| markup.link(label, url));
-        let links = references.chain([markup.link(self.link_label, &self.link)]);
-
-        // Last, so that a service's limit cuts the source before the other links.
-        let source = self.source.iter().filter(|url| {
-            url.len() <= PLAIN_SOURCE_MAX_BYTES || (markup.hides_urls() && fits_a_message(url))
-        });
-        let links = links.chain(source.map(|url| markup.link("Source", url)));
-
-        Vec::from_iter(links).join(markup.link_break())
-    }
-
-    fn label_line(&self, markup: Markup) -> String {
-        match self.labels.as_str() {
-            "" => String::new(),
-            labels => markup.text(&format!("Labels: {labels}")),
+        blocks.push(list(&Vec::from_iter(problems.lines.iter().map(AlertLine::joined))));
+        if problems.dropped > 0 {
+            blocks.push(format!("and {} more", problems.dropped));
         }
+
+        blocks.push(markup.text(&self.period));
+        blocks.push(list(&problems.by_label));
+        blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
+        joined(blocks, markup)
     }
 
     /// The HTML part of an email.
@@ -162,81 +148,29 @@ impl Readable {
     }
 }
 
-/// The most severe first, and the newest first within a severity.
-fn in_order(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
-    let mut alerts = Vec::from_iter(alerts);
-    alerts.sort_by_cached_key(|alert| {
-        (severity_rank(alert.labels.get("severity")), Reverse(alert.starts_at.at))
-    });
-    alerts.into_iter()
+fn joined(blocks: impl IntoIterator<Item = String>, markup: Markup) -> String {
+    Vec::from_iter(blocks.into_iter().filter(|block| !block.is_empty())).join(markup.line_break())
 }
 
-fn shared_labels(alerts: &[&Alert]) -> Kv {
-    let Some((first, others)) = alerts.split_first() else { return Kv::default() };
-    let is_shared =
-        |(name, value): &(&str, &str)| others.iter().all(|alert| alert.labels.get(name) == *value);
-    first.labels.iter().filter(|(name, _)| !is_internal(name)).filter(is_shared).collect()
+fn label_line<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let pairs = Vec::from_iter(labels.map(|(name, value)| format!("{name}={value}")));
+    if pairs.is_empty() {
+        return String::new();
+    }
+
+    format!("Labels: {}", short_line(&pairs.join(", "), LABELS_MAX_CHARS))
 }
 
-fn relevance(alert: &Alert) -> Relevance<'_> {
-    Relevance::of(alert.labels.iter()).with_texts(alert.annotations.iter())
-}
-
-/// Such as `New: ReplicaBroken (pg-2)`.
-fn news(data: &Data, alerts: &[&Alert], shared: &Kv) -> Option<String> {
-    let is_added = |alert: &&&Alert| data.situation.added.contains(&alert.fingerprint);
-    let added = Vec::from_iter(alerts.iter().filter(is_added));
-
-    let describe = |alert: &Alert, count| {
-        let name = short_line(alert.labels.get("alertname"), 50);
-        let relevance = relevance(alert);
-        let labels = ranked_labels(alert, shared).into_iter();
-        let labels = labels.filter(|(name, _)| suits_a_title(&relevance, name)).take(count);
-
-        match Vec::from_iter(labels.map(|(_, value)| short_line(value, 50))).join(", ") {
-            values if values.is_empty() || name.is_empty() => name + &values,
-            values => format!("{name} ({values})"),
-        }
+/// Omits the labels of the title and of the monitoring, unless an alert has nothing but labels.
+fn brief_label_line(alerts: &[&Alert], shared: &Kv, in_title: &[&str]) -> String {
+    let have_texts = alerts.iter().all(|alert| description(alert).is_some());
+    let Some(first) = alerts.first().filter(|_| have_texts) else {
+        return label_line(shared.iter());
     };
 
-    // As few labels as tell the alerts apart.
-    let texts =
-        |count| Vec::from_iter(added.iter().take(VALUES_MAX).map(|alert| describe(alert, count)));
-    let are_distinct = |texts: &Vec<String>| BTreeSet::from_iter(texts).len() == texts.len();
-    let names =
-        (1..=VALUES_MAX).map(texts).find(are_distinct).unwrap_or_else(|| texts(1)).join(", ");
-
-    match added.len().saturating_sub(VALUES_MAX) {
-        _ if names.is_empty() => None,
-        0 => Some(format!("New: {names}")),
-        more => Some(format!("New: {names} and {more} more")),
-    }
-}
-
-/// The first of the named annotations that is set; else any annotation that is meant for people.
-fn problem<'a>(alert: &'a Alert, names: &[&str]) -> Option<&'a str> {
-    let named = names.iter().map(|name| alert.annotations.get(name));
-    let others = alert.annotations.iter().filter(|(name, text)| {
-        !is_internal(name) && !name.starts_with("tocsin_") && text.contains(' ') && !is_web(text)
-    });
-
-    named.chain(others.map(|(_, text)| text)).find(|text| !is_blank(text))
-}
-
-/// The descriptions; if there are too many, the summaries.
-fn problems(alerts: &[&Alert]) -> Vec<String> {
-    let texts_by =
-        |names: [&str; 5]| distinct(alerts.iter().filter_map(|alert| problem(alert, &names)));
-
-    let mut texts = texts_by(DESCRIPTION_NAMES);
-    if texts.len() > PROBLEMS_MAX {
-        texts = texts_by(SUMMARY_NAMES);
-    }
-
-    let count = texts.len().clamp(1, PROBLEMS_MAX);
-    let shown = texts.iter().take(count).map(|text| short_line(text, PROBLEMS_MAX_CHARS / count));
-    let more = (texts.len() > count).then(|| format!("and {} more", texts.len() - count));
-    shown.chain(more).collect()
+    let relevance = relevance(first);
+    let is_omitted = |name| in_title.contains(&name) || is_about_monitoring(&relevance, name);
+    label_line(shared.iter().filter(|(name, _)| !is_omitted(*name)))
 }
 
 fn period(data: &Data, alerts: &[&Alert], now: Timestamp, zone: &TimeZone) -> String {
@@ -261,113 +195,6 @@ pub(crate) fn time_of_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> Str
     at.to_zoned_datetime(zone.clone())
         .strftime(if is_today { "%H:%M %Z" } else { "%F %H:%M %Z" })
         .to_string()
-}
-
-fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
-    let mut labels = Vec::from_iter(alert.labels.iter());
-    labels.retain(|(name, value)| !is_internal(name) && shared.get(name) != *value);
-    if labels.iter().any(|(name, _)| *name == "pod") {
-        labels.retain(|(name, _)| *name != "uid");
-    }
-    labels
-}
-
-fn ranked_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
-    let relevance = relevance(alert);
-    let mut labels = own_labels(alert, shared);
-
-    labels.sort_by_cached_key(|(name, _)| relevance.rank(name));
-    labels
-}
-
-fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
-    if alerts.len() <= LINES_MAX {
-        let line = |alert: &&Alert| {
-            let labels = ranked_labels(alert, shared).into_iter();
-            let labels = labels.map(|(name, value)| format!("{name}={value}"));
-            short_line(&Vec::from_iter(labels).join(", "), LINE_MAX_CHARS)
-        };
-        return alerts.iter().map(line).filter(|line| !line.is_empty()).collect();
-    }
-
-    let mut by_name = BTreeMap::<_, Vec<_>>::new();
-    for (name, value) in alerts.iter().flat_map(|alert| own_labels(alert, shared)) {
-        by_name.entry(name).or_default().push(value);
-    }
-
-    let relevance = relevance(alerts[0]);
-    let mut by_name = Vec::from_iter(by_name);
-    by_name.sort_by_cached_key(|(name, _)| relevance.rank(name));
-
-    let line = |(name, values): (&str, Vec<&str>)| {
-        let values = listed(distinct(values.into_iter()).into_iter(), VALUES_MAX);
-        format!("{}: {values}", short_line(name, 40))
-    };
-    by_name.into_iter().take(LINES_MAX).map(line).collect()
-}
-
-fn resolved(alerts: &[&Alert], shared: &Kv) -> Option<String> {
-    let label = |alert: &&Alert| {
-        ranked_labels(alert, shared).first().map(|(name, value)| format!("{name}={value}"))
-    };
-    let names = Vec::from_iter(alerts.iter().filter_map(label));
-    let names = listed(distinct(names.iter().map(String::as_str)).into_iter(), VALUES_MAX);
-
-    match (alerts.len(), names.is_empty()) {
-        (0, _) => None,
-        (count, true) => Some(format!("{count} resolved")),
-        (count, false) => Some(format!("{count} resolved: {names}")),
-    }
-}
-
-/// The runbook and the dashboard of the most severe alert that has one.
-fn references(alerts: &[&Alert]) -> Vec<(&'static str, String)> {
-    let find = |(label, words): (&'static str, &[&str])| {
-        let is_wanted = |(name, url): &(&str, &str)| {
-            words.iter().any(|word| name.starts_with(word)) && fits_a_message(url)
-        };
-        let (_, url) = alerts.iter().find_map(|alert| alert.annotations.iter().find(is_wanted))?;
-        Some((label, url.to_owned()))
-    };
-
-    let kinds: [(_, &[_]); 2] =
-        [("Runbook", &["runbook", "playbook"]), ("Dashboard", &["dashboard", "grafana"])];
-    kinds.into_iter().filter_map(find).collect()
-}
-
-fn source(alerts: &[&Alert]) -> Option<String> {
-    let mut urls = alerts.iter().map(|alert| &alert.generator_url);
-    urls.find(|url| url.len() <= EMAIL_SOURCE_MAX_BYTES && is_web(url)).cloned()
-}
-
-/// The page of the only alert, or the list of the group's alerts.
-fn alerts_link(data: &Data) -> String {
-    let base = &data.external_url;
-    if let [alert] = &data.alerts[..] {
-        return format!("{base}/alerts/{}", alert.fingerprint);
-    }
-
-    let page = if data.is_live() { "alerts" } else { "history" };
-    let mut link = format!("{base}/{page}?");
-    let mut add = |name: &str, value: &str| {
-        let pair = format!(
-            "{name}={}&",
-            String::from_iter(form_urlencoded::byte_serialize(value.as_bytes()))
-        );
-        if link.len() + pair.len() <= LINK_MAX_BYTES {
-            link += &pair;
-        }
-    };
-
-    if data.is_live() {
-        add("receiver", &data.receiver);
-    }
-    for (name, value) in data.common_labels.iter() {
-        if name == "alertname" || data.group_labels.has(name) {
-            add("filter", &Matcher::equal(name, value).to_string());
-        }
-    }
-    link.trim_end_matches(['&', '?']).to_owned()
 }
 
 #[cfg(test)]
@@ -513,10 +340,8 @@ mod tests {
         assert_eq!(one.title, "[FIRING] Gone: web");
 
         let two = read(&Data::new(&Group::default(), ["db", "web"].map(container).into(), ""));
-        assert_eq!(
-            two.differences,
-            ["name=db, digest=9f86d081884cdb", "name=web, digest=9f86d081884cweb"]
-        );
+        let body = two.body(Markup::default());
+        assert!(body.starts_with("- db: db has stopped.\n- web: web has stopped.\n"), "{body}");
     }
 
     #[test]
@@ -569,6 +394,126 @@ mod tests {
 
             let texts = [message.page(), message.body(slack), message.body(Markup::default())];
             assert_eq!(texts.map(|text| text.contains(&url)), expected);
+        }
+    }
+
+    fn alert(labels: &str, text: &str) -> Alert {
+        Alert {
+            labels: labels.split(' ').filter_map(|pair| pair.split_once('=')).collect(),
+            annotations: [("description", text)].into_iter().collect(),
+            ..disk(1, false)
+        }
+    }
+
+    fn message_of(alerts: impl IntoIterator<Item = Alert>) -> Readable {
+        read(&Data::new(&Group::default(), Vec::from_iter(alerts), ""))
+    }
+
+    /// Compares the lines above the period.
+    #[track_caller]
+    fn check_lines(alerts: &[(&str, &str)], expected: &[&str]) {
+        let message = message_of(alerts.iter().map(|(labels, text)| alert(labels, text)));
+        let body = message.body(Markup::default());
+
+        let lines = body.lines().take_while(|line| !line.starts_with("Firing since"));
+        assert_eq!(Vec::from_iter(lines), expected);
+    }
+
+    #[test]
+    fn ten_alerts_get_a_line_each_and_eleven_are_summarised() {
+        for (count, lines) in [(10, 10), (11, 0)] {
+            let message = message_of((0..count).map(|host| disk(host, false)));
+
+            for text in [message.body(Markup::default()), message.page()] {
+                assert_eq!(text.matches("has only 3 %").count(), lines, "{text}");
+                assert_eq!(text.contains("worker-02 and 8 more"), lines == 0, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn lines_tell_alerts_apart_and_the_most_severe_is_first() {
+        check_lines(
+            &[
+                ("alertname=Lag host=db-1 env=test severity=warning", "Slow"),
+                ("alertname=Down host=db-2 env=prod severity=critical", "Gone"),
+            ],
+            &["- Down, db-2, prod, critical: Gone", "- Lag, db-1, test, warning: Slow"],
+        );
+        check_lines(&[("shard=1", "Slow"), ("shard=2", "")], &["- shard=1: Slow", "- shard=2"]);
+        check_lines(
+            &[("host=db prometheus=p1", "Slow"), ("host=db", "Gone")],
+            &["- prometheus=p1: Slow", "- no further labels: Gone"],
+        );
+    }
+
+    #[test]
+    fn a_shared_text_stands_once() {
+        check_lines(&[("host=x", "Full"), ("host=y", "Full")], &["Full", "- x", "- y"]);
+        check_lines(
+            &[("host=w", "Full"), ("host=x", "Full"), ("host=y", "Slow"), ("host=z", "Full")],
+            &["- w: Full", "- x: same as above", "- y: Slow", "- z: same as w"],
+        );
+    }
+
+    #[test]
+    fn a_single_description_keeps_its_line_breaks_and_each_line_is_escaped() {
+        let message = message_of([alert("host=db", "Stuck.\r\n\n    1. <b>\n# ```")]);
+        let markdown = Markup { dialect: Dialect::Markdown, chat: None };
+
+        assert!(message.body(Markup::default()).starts_with("Stuck.\n1. <b>\n# ```\n"));
+        assert!(message.body(markdown).starts_with("Stuck.\n\n1\\. <b>\n\n\\# \\`\\`\\`\n\n"));
+        assert!(message.page().contains("Stuck.<br>1. &#60;b&#62;<br># ```"));
+        assert!(message.line().ends_with(" | Stuck. 1. <b> # ```"));
+    }
+
+    #[test]
+    fn a_cut_shortens_texts_before_it_drops_lines() {
+        let long = |host: usize| alert(&format!("host=db-{host}"), &host.to_string().repeat(300));
+        let message = message_of((0..10).map(long));
+
+        for max in (0..2400).step_by(50) {
+            let text = message.text_within(TextLimit::chars(max));
+            assert!(text.chars().count() <= max, "{text}");
+
+            let lines = text.matches("- db-").count();
+            assert_eq!(lines == 10, max >= 800, "{text}");
+            if (200..800).contains(&max) {
+                assert!(text.contains(&format!("…\nand {} more\n", 10 - lines)), "{text}");
+                assert!(text.ends_with(message.link()), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_link_that_leaves_no_room_for_the_text_is_dropped_whole() {
+        let generator_url = format!("http://prom/{}", "q".repeat(230));
+        let message = message_of([Alert { generator_url, ..disk(1, false) }]);
+
+        let text = message.text_within(TextLimit::chars(300));
+        assert!(text.contains("space left.") && text.contains("Runbook"), "{text}");
+        assert!(text.ends_with(message.link()), "{text}");
+    }
+
+    #[test]
+    fn only_an_alert_with_a_text_gets_brief_labels() {
+        let labels = "alertname=Down app=db env=prod host=db-1 job=node-exporter namespace=db \
+                      prometheus=k8s severity=page";
+        let whole = format!("Labels: {}", labels.replace(' ', ", "));
+        let described = message_of([alert(labels, "The host db-1 is gone.")]);
+
+        assert!(described.text_within(TextLimit::NONE).ends_with(&whole));
+        assert_eq!(described.with_brief_labels().labels, "Labels: app=db");
+        assert_eq!(message_of([alert(labels, "")]).with_brief_labels().labels, whole);
+    }
+
+    #[test]
+    fn a_title_names_all_environments_also_when_it_is_cut() {
+        let down = |env| alert(&format!("alertname=Down host=db-1 pod=pg zone=z1 {env}"), "");
+        let message = message_of(["cluster=prod", "cluster=test", ""].map(down));
+
+        for title in [message.title_within(TextLimit::chars(46)), message.title] {
+            assert!(title.ends_with(", prod, test"), "{title}");
         }
     }
 

@@ -216,7 +216,7 @@ fn may_be_pod(address: SocketAddr) -> bool {
         }
 }
 
-fn is_exporter(name: &str) -> bool {
+pub(super) fn is_exporter(name: &str) -> bool {
     EXPORTERS.iter().any(|part| name.contains(part))
 }
 

@@ -1,16 +1,25 @@
 //! The title of a readable message, at any length.
 
 use super::cut::{TextLimit, distinct, listed, short_line};
-use super::naming::{NamingLabel, naming};
-use super::{Alert, Data, Kv, Relevance};
+use super::differences::{in_order, relevance, shared_labels};
+use super::naming::{ENVIRONMENTS, NamingLabel, naming};
+use super::{Alert, Data, Kv};
+
+/// Values that a title lists of an environment label in which its alerts differ.
+const ENVIRONMENTS_MAX: usize = 6;
+/// Up to this many alerts are named one by one in [`alert_names`].
+const NAMED_MAX: usize = 3;
 
 /// Such as `[CRITICAL] DiskFull (3 alerts): /var, prod`.
+#[derive(Default)]
 pub(super) struct Title {
     state: String,
     names: String,
     count: String,
     values: Vec<Value>,
     mark: &'static str,
+    /// The shared labels that the title was made of.
+    labels: Vec<(String, String)>,
 }
 
 struct Value {
@@ -18,41 +27,87 @@ struct Value {
     is_essential: bool,
 }
 
+/// Names alerts as their titles do, without the state: `DiskFull: db-1, prod; Lag: db-2, test`.
+/// Many alerts get one name together.
+pub(crate) fn alert_names<'a>(
+    alerts: impl IntoIterator<Item = &'a Alert>,
+    group_labels: &Kv,
+    limit: TextLimit,
+) -> String {
+    let alerts = Vec::from_iter(in_order(alerts));
+    let sets = alerts.chunks(if alerts.len() > NAMED_MAX { alerts.len() } else { 1 });
+    let count = sets.len();
+
+    let mut names = Vec::from_iter(sets.map(|alerts| {
+        let mut title = Title::default();
+        title.name(alerts, &shared_labels(alerts), group_labels);
+        title.within(limit.divided(count).after("; "))
+    }));
+
+    names.sort();
+    distinct(names.iter().map(String::as_str)).join("; ")
+}
+
 impl Title {
     /// `alerts` are the most severe first, and `shared` are the labels that all of them have.
     pub(super) fn new(data: &Data, alerts: &[&Alert], shared: &Kv) -> Self {
         let severity = alerts.first().map_or("", |alert| alert.labels.get("severity"));
         let severity = short_line(severity, 12);
-        let names = distinct(alerts.iter().map(|alert| alert.labels.get("alertname")));
 
         let mut title = Self {
             state: match (data.fires(), severity.is_empty()) {
-                (true, false) => severity.to_uppercase(),
-                (true, true) => "FIRING".to_owned(),
-                (false, _) => "RESOLVED".to_owned(),
+                (true, false) => format!("[{}] ", severity.to_uppercase()),
+                (true, true) => "[FIRING] ".to_owned(),
+                (false, _) => "[RESOLVED] ".to_owned(),
             },
-            names: listed(names.into_iter(), 2),
             count: match alerts.len() {
                 0 | 1 => String::new(),
                 count => format!(" ({count} alerts)"),
             },
-            values: Vec::new(),
             mark: data.catch_up_mark(),
+            labels: ["alertname", "severity"]
+                .map(|name| (name.to_owned(), shared.get(name).to_owned()))
+                .into(),
+            ..Self::default()
         };
 
         if !data.fires() && !severity.is_empty() {
             title.add(severity, false);
         }
 
-        if let Some(first) = alerts.first() {
-            let relevance = Relevance::of(first.labels.iter()).with_texts(first.annotations.iter());
-            let labels = naming(&relevance, &Vec::from_iter(shared.iter()), &data.group_labels);
+        title.name(alerts, shared, &data.group_labels);
+        title
+    }
 
-            for NamingLabel { short, is_essential, .. } in labels {
-                title.add(short, is_essential);
+    /// Adds the names of the alerts, the shared labels that name them, and their environments.
+    fn name(&mut self, alerts: &[&Alert], shared: &Kv, group_labels: &Kv) {
+        let Some(first) = alerts.first() else { return };
+        let values_of = |name, max| {
+            listed(distinct(alerts.iter().map(|alert| alert.labels.get(name))).into_iter(), max)
+        };
+
+        self.names = values_of("alertname", 2);
+
+        let labels = naming(&relevance(first), &Vec::from_iter(shared.iter()), group_labels);
+        for NamingLabel { name, value, short, is_essential } in labels {
+            self.add(short, is_essential);
+            self.labels.push((name.to_owned(), value.to_owned()));
+        }
+
+        for name in ENVIRONMENTS.into_iter().filter(|name| !shared.has(name)) {
+            let environments = values_of(name, ENVIRONMENTS_MAX);
+            if !environments.is_empty() {
+                self.add(environments, true);
             }
         }
-        title
+    }
+
+    /// The names of the labels that `text`, a result of [`Title::within`], shows uncut.
+    pub(super) fn labels_in(&self, text: &str) -> Vec<&str> {
+        let text = text.to_uppercase();
+        let shown = self.labels.iter().filter(|(_, value)| text.contains(&value.to_uppercase()));
+
+        shown.map(|(name, _)| name.as_str()).collect()
     }
 
     fn add(&mut self, text: String, is_essential: bool) {
@@ -83,8 +138,9 @@ impl Title {
 
     fn join(&self, names: &str, values: &[String]) -> String {
         let Self { state, count, mark, .. } = self;
-        let head = format!("[{state}] {names}");
-        let colon = if values.is_empty() { "" } else { ": " };
+        let head = format!("{state}{names}");
+        let has_head = !state.is_empty() || !self.names.is_empty();
+        let colon = if values.is_empty() || !has_head { "" } else { ": " };
 
         format!("{}{count}{colon}{}{mark}", head.trim_end(), values.join(", "))
     }
@@ -174,5 +230,15 @@ mod tests {
             let title = title(crash(&"c".repeat(200)), max_chars);
             assert!(title.chars().count() <= max_chars && title.contains(", ccc"), "{title}");
         }
+    }
+
+    #[test]
+    fn few_alerts_are_named_one_by_one_and_many_together() {
+        let alerts = ["prod", "test", "dev", "lab"].map(crash);
+        let names = |count| alert_names(&alerts[..count], &Kv::default(), TextLimit::chars(400));
+        let name = format!("KubePodCrashLooping: {POD}, orders, postgresql");
+
+        assert_eq!(names(2), format!("{name}, prod; {name}, test"));
+        assert_eq!(names(4), format!("{name}, prod, test, dev, lab"));
     }
 }

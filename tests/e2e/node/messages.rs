@@ -84,8 +84,8 @@ fn each_action_is_announced_once_in_each_channel_that_was_notified() {
     ] {
         assert_eq!(nodes[node].amtool(&format!("alert {command} zone=~.+")).0, Some(0));
         let names = |names| if node == 2 { format!(" ({names})") } else { String::new() };
-        expected.push(format!("#east {line}: 2 alerts{}", names("Checkout, Search")));
-        expected.push(format!("#west {line}: 1 alert{}", names("Login")));
+        expected.push(format!("#east {line}: 2 alerts{}", names("Checkout: east; Search: east")));
+        expected.push(format!("#west {line}: 1 alert{}", names("Login: west")));
         eventually(line, LIMIT, || (lines(&slack).len() >= expected.len()).then_some(()));
     }
 
@@ -94,6 +94,32 @@ fn each_action_is_announced_once_in_each_channel_that_was_notified() {
     expected.sort();
     assert_eq!(lines, expected);
     assert!(pager.seen().iter().all(|seen| seen.json()["alerts"].is_array()));
+}
+
+#[test]
+fn a_mixed_group_names_its_environments_in_title_page_and_announcement() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
+    let node = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
+
+    let alert = |(cluster, severity)| {
+        let labels = json!({"alertname": "Down", "cluster": cluster, "severity": severity});
+        json!({"labels": labels})
+    };
+    let alerts = [("dev", "critical"), ("lab", "error"), ("prod", "warning")].map(alert);
+    assert_eq!(node.post("/api/v2/alerts", &json!(alerts)).status, 200);
+
+    let message = message_with(&slack, "[CRITICAL] Down (3 alerts): dev, lab, prod");
+    let link = message["attachments"][0]["title_link"].as_str().expect("a link");
+    until(from_ref(&node), "the page names all environments", |node| {
+        node.get(link.trim_start_matches("http://alerts.example")).contains("dev, lab, prod")
+    });
+
+    until(from_ref(&node), "all is notified", |node| {
+        node.get("/api/v2/history/alerts").matches("notified chat").count() >= 3
+    });
+    assert_eq!(node.amtool("alert ack --author=ann cluster=lab").0, Some(0));
+    message_with(&slack, "(Down: lab)");
 }
 
 #[test]

@@ -3,13 +3,13 @@
 //! The node that took the action sends one line to each destination that was notified of the
 //! alerts. The line is a courtesy: it waits for all other messages, and no ledger records it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
+use tocsin_core::label::{AlertHash, Fingerprint, Labels};
 use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::silence::Silence;
 use tocsin_service::clock::local_zone;
@@ -23,8 +23,8 @@ use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
 use crate::engine::state::ledgers::LedgerView;
 use crate::engine::state::owner_actions::{Action, OwnerChange};
-use crate::message::cut::{listed, short_line};
-use crate::message::time_of_day;
+use crate::message::cut::{TextLimit, listed};
+use crate::message::{Alert, alert_names, time_of_day};
 use crate::notify::{Batch, Context};
 use crate::options::Style;
 
@@ -33,7 +33,8 @@ use crate::options::Style;
 const COLLECT_FOR: Duration = Duration::from_millis(500);
 const DROP_AFTER: Duration = Duration::from_secs(120);
 const RETRY_MIN: Duration = Duration::from_secs(2);
-const NAMES_MAX: usize = 3;
+const OWNERS_MAX: usize = 3;
+const LINE_MAX: TextLimit = TextLimit::chars(500);
 
 /// The line for one destination.
 struct Line {
@@ -41,14 +42,13 @@ struct Line {
     /// Of the first group, for the templates of the destination.
     context: Context,
     batch: Batch,
-    alerts: BTreeSet<Fingerprint>,
-    names: BTreeSet<String>,
+    alerts: BTreeMap<Fingerprint, Arc<Alert>>,
 }
 
-/// The alerts of an action in one group, each with its hash and name.
+/// The alerts of an action in one group.
 struct Covered {
     labels: Labels,
-    alerts: Vec<(Fingerprint, AlertHash, String)>,
+    alerts: Vec<(Fingerprint, AlertHash, Arc<Alert>)>,
 }
 
 impl Shared {
@@ -147,8 +147,8 @@ fn groups(
             let group = groups
                 .entry((index, route.group_key(&labels)))
                 .or_insert(Covered { labels, alerts: Vec::new() });
-            let name = alert.get("alertname").to_owned();
-            group.alerts.push((alert.fingerprint(), alert.hash_xx(), name));
+            let content = Arc::new(alert.message(false));
+            group.alerts.push((alert.fingerprint(), alert.hash_xx(), content));
         }
     });
     groups
@@ -156,7 +156,7 @@ fn groups(
 
 impl Line {
     fn text(&self, action: &Action, now: Timestamp) -> String {
-        let owners = listed(action.owners.iter().map(|owner| &**owner), NAMES_MAX);
+        let owners = listed(action.owners.iter().map(|owner| &**owner), OWNERS_MAX);
         let count = self.alerts.len();
         let alerts = format!("{count} alert{}", if count == 1 { "" } else { "s" });
         let until = time_of_day(action.until, now, &local_zone());
@@ -170,9 +170,12 @@ impl Line {
             }
             _ => format!("{owners} is on it: {alerts}, until {until}"),
         };
-        match listed(self.names.iter().map(String::as_str), NAMES_MAX) {
+
+        let named = self.alerts.values().map(Arc::as_ref);
+        let group_labels = self.context.group_labels.iter().collect();
+        match alert_names(named, &group_labels, LINE_MAX.after(&text).after(" ()")) {
             names if names.is_empty() => text,
-            names => short_line(&format!("{text} ({names})"), 500),
+            names => format!("{text} ({names})"),
         }
     }
 
@@ -202,13 +205,11 @@ impl Line {
 
         let route_labels = active.route_labels(route, &covered.labels, &alerts);
         let receiver_data = ledger.sent.as_ref().map(|sent| sent.data.clone()).unwrap_or_default();
-        let names = notified.iter().map(|one| one.2.clone()).filter(|name| !name.is_empty());
         Some(Self {
             integration: integration.clone(),
             context: Context::new(key.into(), Arc::new(covered.labels.clone()), route_labels),
             batch: Batch { alerts, receiver_data, ..Batch::default() },
-            alerts: notified.iter().map(|one| one.0).collect(),
-            names: names.collect(),
+            alerts: notified.iter().map(|one| (one.0, Arc::clone(&one.2))).collect(),
         })
     }
 
@@ -218,13 +219,12 @@ impl Line {
             self.batch.receiver_data.clear();
         }
         self.alerts.extend(other.alerts);
-        self.names.extend(other.names);
     }
 
     /// Whether a later action, perhaps on another node, has changed all of the line's alerts.
     fn is_outdated(&self, shared: &Shared, action: &Action) -> bool {
         let now = shared.clock.now();
-        !self.alerts.iter().any(|alert| {
+        !self.alerts.keys().any(|alert| {
             let current = shared.acknowledgements_of(*alert, now);
             match action.is_withdrawal {
                 true => current.is_empty(),

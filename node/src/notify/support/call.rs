@@ -40,7 +40,7 @@ pub(crate) struct Call<'a> {
     pub(super) place: Arc<RenderPlace>,
     pub(crate) purpose: Purpose,
     receiver: &'a str,
-    integration: &'a str,
+    pub(super) integration: &'a str,
 }
 
 impl<'a> Call<'a> {

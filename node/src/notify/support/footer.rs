@@ -47,9 +47,11 @@ impl Call<'_> {
             return cut(limit);
         }
 
+        let fits = |text: &str| limit.after(&self.missing(text, footer)).fits(text);
+        let fitting = if fits(text) { Some(text.to_owned()) } else { self.cut_styled(text, fits) };
+
         // A cut may remove what the text says, so it leaves room for all that the title lacks.
-        let fits = limit.after(&self.missing(text, footer)).fits(text);
-        let text = if fits { text.to_owned() } else { cut(limit.after(&self.missing("", footer))) };
+        let text = fitting.unwrap_or_else(|| cut(limit.after(&self.missing("", footer))));
 
         match self.missing(&text, footer) {
             missing if missing.is_empty() => text,

@@ -50,8 +50,10 @@ impl Call<'_> {
     pub(super) fn styled(&self, field: &str, template: &str) -> Option<String> {
         let part = self.part(field, template)?;
         let markup = self.wording.markup;
-        let message =
-            self.readable.get_or_init(|| Readable::new(&self.data, self.now, &local_zone()));
+        let message = self.readable.get_or_init(|| {
+            let message = Readable::new(&self.data, self.now, &local_zone());
+            if self.is_chat_with_styled_title() { message.with_brief_labels() } else { message }
+        });
 
         Some(match part {
             Part::Title => self.inert(message.title.clone()),
@@ -61,10 +63,33 @@ impl Call<'_> {
             Part::TitleAndBody => {
                 [markup.text(&message.title), message.body(markup)].join(markup.line_break())
             }
-            Part::Link => message.link.clone(),
+            Part::Link => message.link().to_owned(),
             Part::Page => message.page(),
             Part::Colour => self.colour("danger", "warning", "good").to_owned(),
         })
+    }
+
+    /// The best cut of a main text that `fits`; `None` if the style has not written the text.
+    pub(super) fn cut_styled(&self, text: &str, fits: impl Fn(&str) -> bool) -> Option<String> {
+        let Wording { markup, unset } = self.wording;
+        let message = self.readable.get()?;
+        let (field, _) =
+            unset.iter().find(|(_, part)| matches!(part, Part::Body | Part::TitleAndBody))?;
+
+        let title = text.strip_suffix(&message.body(*markup))?;
+        let mut cuts = message.cut_bodies(*markup).map(|body| format!("{title}{body}"));
+        cuts.find(|cut| fits(cut)).inspect(|_| self.warn_of_cut(field))
+    }
+
+    /// A user's own title may lack the labels that the style's title shows.
+    fn is_chat_with_styled_title(&self) -> bool {
+        let default_title = format!("{}.default.title", self.integration);
+        let is_styled_title = |(key, part): &(&str, Part)| {
+            *part == Part::TitleAndBody
+                || (*key == "title" && self.parts.templates.is_built_in(&default_title))
+        };
+
+        self.wording.markup.chat.is_some() && self.wording.unset.iter().any(is_styled_title)
     }
 
     /// A default template that a file has redefined counts as the user's text.

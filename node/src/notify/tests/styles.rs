@@ -129,6 +129,47 @@ async fn facts_and_the_link_survive_a_cut() {
 }
 
 #[tokio::test]
+async fn a_cut_of_ten_lines_keeps_notices_news_and_links() {
+    let long = |number| Alert {
+        annotations: Kv::from_iter([
+            ("description", &*format!("{number} {}", "🔥".repeat(300))),
+            ("runbook_url", "http://wiki.example/disk"),
+        ]),
+        fingerprint: format!("{number:016x}"),
+        ..alert(&format!("database{number}.frankfurt.internal.example:9100"), false)
+    };
+    let mut batch = escalated(Batch { alerts: (0..10).map(long).collect(), ..firing() });
+    batch.situation.added.insert(batch.alerts[9].fingerprint.clone());
+
+    // PagerDuty shows one line.
+    for (name, _) in READ_BY_PEOPLE.into_iter().filter(|(name, _)| !name.starts_with("pagerduty")) {
+        let message = received(&styled(Style::Readable), name, &[], &batch).await;
+        let kept = ["New: ", "- database0", "wiki.example/disk", "/ack/", "escalated: not"];
+        assert!(message.shows(&kept), "{name}: {}", message.json);
+
+        let is_short = ["pushover", "wechat"].contains(&name);
+        let end = if is_short { " more\n" } else { "- database9" };
+        assert!(message.shows(&[end]), "{name}: {}", message.json);
+    }
+}
+
+#[tokio::test]
+async fn only_chats_with_the_readable_title_omit_its_labels() {
+    let parts = styled(Style::Readable);
+    let whole = ["Labels: alertname=DiskFull"];
+
+    let mut with_whole_line = Vec::new();
+    for (name, _) in READ_BY_PEOPLE {
+        if received(&parts, name, &[], &firing()).await.shows(&whole) {
+            with_whole_line.push(name);
+        }
+    }
+
+    assert_eq!(with_whole_line, ["email", "jira", "opsgenie", "pushover", "sns", "victorops"]);
+    assert!(received(&parts, "slack", &own(&["title"]), &firing()).await.shows(&whole));
+}
+
+#[tokio::test]
 async fn a_short_title_keeps_the_subject_and_the_cluster() {
     let pod = "orders-postgresql-primary-7c9f6d5b8-k2x9p";
     let labels = [
@@ -172,7 +213,7 @@ async fn readable_messages_say_what_is_wrong_and_stay_short() {
             let has_summary = !batch.alerts[0].annotations.is_empty();
             assert_eq!(message.shows(&["Disk is full"]), has_summary, "{name}: {}", message.json);
 
-            let limit = if name == "email" { 3000 } else { 700 };
+            let limit = if name == "email" { 4000 } else { 700 };
             assert!(message.longest_text() < limit, "{name}: {}", message.json);
         }
     }
