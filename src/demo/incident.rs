@@ -17,6 +17,9 @@ const FLAP_PAUSE: SignedDuration = SignedDuration::from_secs(10);
 /// Each flap takes this much longer than the previous one, so that the terminal calms down.
 const FLAP_GROWTH: SignedDuration = SignedDuration::from_secs(20);
 
+/// All other hosts are in production.
+const STAGING_HOSTS: [&str; 2] = ["api-1", "db-3"];
+
 struct Rule {
     name: &'static str,
     severity: &'static str,
@@ -99,11 +102,18 @@ const RULES: [Rule; 7] = [
 pub(super) struct Incident {
     starts_at: Timestamp,
     ends_at: Timestamp,
+    /// Whether each rule waits for its delay.
+    is_gradual: bool,
 }
 
 impl Incident {
     pub(super) fn start(now: Timestamp) -> Self {
-        Self { starts_at: now, ends_at: now + DURATION }
+        Self { starts_at: now, ends_at: now + DURATION, is_gradual: true }
+    }
+
+    /// An incident whose alerts all fire from the start.
+    pub(super) fn at_its_peak(now: Timestamp) -> Self {
+        Self { is_gradual: false, ..Self::start(now) }
     }
 
     pub(super) fn resolve(&mut self, now: Timestamp) {
@@ -125,6 +135,7 @@ impl Incident {
                 json!({
                     "labels": {
                         "alertname": rule.name,
+                        "env": if STAGING_HOSTS.contains(host) { "staging" } else { "prod" },
                         "instance": host,
                         "severity": rule.severity,
                         "team": rule.team,
@@ -141,7 +152,8 @@ impl Incident {
     /// The start and end of the rule's latest episode. The end may be in the future.
     fn latest_episode(self, rule: &Rule, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
         let now = now.min(self.ends_at);
-        let mut starts_at = self.starts_at + SignedDuration::from_secs(rule.delay_seconds);
+        let delay_seconds = if self.is_gradual { rule.delay_seconds } else { 0 };
+        let mut starts_at = self.starts_at + SignedDuration::from_secs(delay_seconds);
         if now < starts_at {
             return None;
         }
@@ -177,8 +189,9 @@ Try this in your browser:
      HighLatency is flapping. To mute it, click "Silence" on the Alerts page.
   4. {stats}
      Type "k 1" here to kill a node. The other nodes keep every alert.
+     Then type "b" to break the receiver, and press Enter for a test alert.
 
-Type "i" again to resolve the incident. It ends by itself after {minutes} minutes.
+Type "i" to resolve the incident. It ends by itself after {minutes} minutes.
 "#
     )
 }

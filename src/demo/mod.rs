@@ -6,7 +6,7 @@ mod incident;
 mod receiver;
 mod sender;
 
-use std::io::{BufRead as _, Write as _};
+use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{ExitCode, Stdio};
@@ -21,11 +21,15 @@ use tokio::sync::mpsc;
 use crate::cli::DemoFlags;
 use crate::fail;
 use client::{post_alerts, request};
-use receiver::{Switch, notification, receive};
+use incident::Incident;
+use receiver::{READABLE_PAYLOAD, Switch, notification, readable_message, receive};
 use sender::Sender;
 
 /// Longest wait for a node to be ready, for a response, and for a process to end.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Messages scroll the commands off a terminal, so a reminder follows after this pause.
+const REMIND_AFTER: Duration = Duration::from_secs(2);
 
 const KEYS: &str = "\
 Commands (press Enter after each):
@@ -130,8 +134,11 @@ async fn play(ports: Ports) -> Result<(), String> {
     let switch = Switch::default();
     receive(ports.receiver(), switch.clone(), events.clone()).await?;
 
+    // A script starts the incident itself, and reads one line for each notification.
+    let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+
     say("Starting three nodes and a balancer ...");
-    let mut stage = Stage::start(ports, directory.path()).await?;
+    let mut stage = Stage::start(ports, directory.path(), is_terminal).await?;
     let played = tokio::select! {
         ready = stage.wait_ready() => ready,
         _ = inbox.recv() => Err("interrupted before the nodes were ready".to_owned()),
@@ -140,23 +147,61 @@ async fn play(ports: Ports) -> Result<(), String> {
     if played.is_ok() {
         say(&stage.tour());
         read_keys(events);
-
-        let sender = Sender::start(ports);
-        while let Some(event) = inbox.recv().await {
-            match event {
-                Event::Key(key) if key == "q" => break,
-                Event::Key(key) if key == "b" => say(switch.toggle()),
-                Event::Key(key) if key == "i" => say(&sender.toggle()),
-                Event::Key(key) => say(&stage.key(&key).await),
-                Event::Notification(body) => say(&notification(&body)),
-                Event::Stop => break,
-            }
-        }
+        serve(&mut stage, &switch, &mut inbox, is_terminal).await;
     }
 
     say("Shutting down ...");
     stage.end().await;
     played
+}
+
+/// Handles commands and prints notifications until the demo is told to stop.
+async fn serve(
+    stage: &mut Stage,
+    switch: &Switch,
+    inbox: &mut mpsc::Receiver<Event>,
+    is_terminal: bool,
+) {
+    let sender = Sender::start(stage.ports);
+    if is_terminal {
+        say(&sender.play(Incident::at_its_peak(now())));
+    } else {
+        say("\nThere are no alerts yet. Type \"i\" and press Enter to start an incident.");
+    }
+
+    let mut needs_reminder = false;
+    loop {
+        let event = tokio::select! {
+            event = inbox.recv() => event.unwrap_or(Event::Stop),
+            () = tokio::time::sleep(REMIND_AFTER), if needs_reminder => {
+                say(&reminder(stage.ports));
+                needs_reminder = false;
+                continue;
+            }
+        };
+
+        match event {
+            Event::Key(key) if key == "q" => break,
+            Event::Key(key) if key == "b" => say(switch.toggle()),
+            Event::Key(key) if key == "i" => say(&sender.toggle()),
+            Event::Key(key) => say(&stage.key(&key).await),
+            Event::Notification(body) if is_terminal => {
+                say(&readable_message(&body));
+                needs_reminder = true;
+            }
+            Event::Notification(body) => say(&notification(&body)),
+            Event::Stop => break,
+        }
+    }
+}
+
+fn reminder(ports: Ports) -> String {
+    format!(
+        "Web UI: {}   Dashboard: {}\n\
+         k 1: kill a node   b: break or repair the receiver   Enter: test alert   ?: help\n",
+        ports.ui_url(),
+        ports.stats_url(),
+    )
 }
 
 /// The processes of the demo.
@@ -169,8 +214,8 @@ struct Stage {
 }
 
 impl Stage {
-    async fn start(ports: Ports, directory: &Path) -> Result<Self, String> {
-        write(&directory.join("alertmanager.yml"), &node_file(ports)).await?;
+    async fn start(ports: Ports, directory: &Path, is_terminal: bool) -> Result<Self, String> {
+        write(&directory.join("alertmanager.yml"), &node_file(ports, is_terminal)).await?;
         write(&directory.join("lb.yml"), &balancer_file(ports)).await?;
         let node = |n| start_node(ports, directory, n);
         let nodes = [Some(node(1)?), Some(node(2)?), Some(node(3)?)];
@@ -218,7 +263,7 @@ impl Stage {
         let pids = self.nodes.iter().flatten().filter_map(Child::id).map(|pid| pid.to_string());
 
         format!(
-            r#"The demo is ready.
+            "The demo is ready.
 
   Web UI  {}  (the balancer; Prometheus can send here too)
   Stats   {}
@@ -226,9 +271,7 @@ impl Stage {
   PIDs    {}
   Logs    {}
 
-{KEYS}
-
-There are no alerts yet. Type "i" and press Enter to start an incident."#,
+{KEYS}",
             self.ports.ui_url(),
             self.ports.stats_url(),
             [1, 2, 3].map(|n| url(self.ports.node(n))).join("  "),
@@ -358,8 +401,9 @@ fn spawn(directory: &Path, name: &str, flags: &[String]) -> Result<Child, String
         .map_err(wrong)
 }
 
-fn node_file(ports: Ports) -> String {
+fn node_file(ports: Ports, is_terminal: bool) -> String {
     let receiver = url(ports.receiver());
+    let payload = if is_terminal { READABLE_PAYLOAD } else { "" };
 
     format!(
         r#"route:
@@ -378,10 +422,10 @@ inhibit_rules:
 receivers:
 - name: demo
   webhook_configs:
-  - url: {receiver}/
+  - url: {receiver}/{payload}
 - name: backup
   webhook_configs:
-  - url: {receiver}/
+  - url: {receiver}/{payload}
 "#
     )
 }

@@ -14,6 +14,13 @@ use super::Event;
 /// The largest notification that the receiver reads, in bytes.
 const NOTIFICATION_MAX_BYTES: u64 = 1 << 20;
 
+/// The lines of a webhook's configuration that make it send what [`readable_message`] reads.
+pub(super) const READABLE_PAYLOAD: &str = "
+    payload:
+      receiver: '{{ .Receiver | toJson }}'
+      title: '{{ readableTitle . | toJson }}'
+      text: '{{ readableText . | toJson }}'";
+
 #[derive(Clone, Default)]
 pub(super) struct Switch {
     is_broken: Arc<AtomicBool>,
@@ -79,6 +86,14 @@ async fn read_notifications(
         }
         stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await?;
     }
+}
+
+/// The receiver and the title of a message, and its text indented below them.
+pub(super) fn readable_message(body: &Value) -> String {
+    let field = |name| body[name].as_str().unwrap_or_default();
+    let text = field("text").replace('\n', "\n    ");
+
+    format!("<<< to {}: {}\n    {text}\n", field("receiver"), field("title"))
 }
 
 /// Describes a notification in one line. Its alerts share a name, because routes group by name.

@@ -23,14 +23,19 @@ impl Sender {
         Self { ports, incident, task: tokio::spawn(resend(ports.balancer(), changes)) }
     }
 
+    /// Starts to send an incident's alerts, and returns the text to print.
+    pub(super) fn play(&self, incident: Incident) -> String {
+        self.incident.send_replace(Some(incident));
+        guide(self.ports)
+    }
+
     /// Starts an incident or resolves the current one, and returns the text to print.
     pub(super) fn toggle(&self) -> String {
         let now = now();
         let current = self.incident.borrow().filter(|incident| !incident.is_over(now));
 
         let Some(mut incident) = current else {
-            self.incident.send_replace(Some(Incident::start(now)));
-            return guide(self.ports);
+            return self.play(Incident::start(now));
         };
 
         incident.resolve(now);

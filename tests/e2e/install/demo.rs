@@ -1,6 +1,7 @@
 //! `tocsin demo`: the README's first command, without the build.
 
 use std::net::TcpListener;
+use std::process::Command;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -130,6 +131,36 @@ fn demo_takes_an_alert_shows_it_and_leaves_nothing() {
         (base..base + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(())
     });
     assert!(http::get(base, "/-/healthy").is_err());
+}
+
+#[test]
+fn on_a_terminal_the_incident_is_running_and_messages_are_readable() {
+    let base = port_base();
+    let command = format!("exec '{}' demo --port-base={base}", tocsin().get_program().display());
+    let mut demo =
+        Process::start("demo", Command::new("script").args(["-qfec", &command, "/dev/null"]));
+
+    wait_for(&demo, 1, "to demo: [CRITICAL] HostDown: database, db-1, prod");
+    wait_for(&demo, 1, "    The replica has lost its primary");
+    wait_for(&demo, 1, "    - db-3, staging");
+    wait_for(&demo, 1, "k 1: kill a node");
+    wait_for_alerts(base, "active=false&inhibited=true", 2);
+
+    for key in ["k 1", "b", ""] {
+        demo.write_line(key);
+    }
+    wait_for(&demo, 1, "to backup: [WARNING] DemoAlert");
+    wait_for(&demo, 1, "    Receiver demo (webhook) failed");
+
+    eventually("the dashboard shows the dead node and the fallback", TIMEOUT, || {
+        let page = http::get(base + 4, "/stats").ok()?.body;
+        (page.contains("node1 has been down") && page.contains("delivered to the fallback backup"))
+            .then_some(())
+    });
+    assert_eq!(count(&demo, "PostgresDown"), 0, "{:?}", demo.output());
+
+    demo.write_line("q");
+    assert!(demo.wait_end(TIMEOUT).success());
 }
 
 #[test]
