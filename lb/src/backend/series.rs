@@ -14,7 +14,7 @@ pub(crate) const STEPS_A_MINUTE: usize = 6;
 pub(crate) struct Point {
     /// Streams that began.
     pub requests: u64,
-    /// Failed connections and responses, 5xx among them.
+    /// Responses with 5xx, which the balancer also makes when the servers fail.
     pub errors: u64,
     /// Median time to the response header.
     pub p50_us: u64,

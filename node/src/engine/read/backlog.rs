@@ -105,7 +105,7 @@ impl Census<'_> {
         for Delivery { alert, state, fires, .. } in deliveries {
             match state {
                 DeliveryState::Muted(Mute::Hours(_)) if *fires => {
-                    _ = self.out_of_hours.insert(*alert)
+                    self.out_of_hours.insert(*alert);
                 }
                 DeliveryState::Muted(_) | DeliveryState::NoIntegration => {}
                 DeliveryState::Waiting { .. } => _ = self.waiting.insert(*alert),
