@@ -16,6 +16,8 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import NamedTuple
 
+from launcher.client import request
+from launcher.cluster import Node
 from launcher.network import run
 
 # All times are in seconds.
@@ -114,6 +116,10 @@ class Tally:
             self.delays.append(max(0, min(firing) - start - GROUP_WAIT))
         else:
             self.lost += 1
+
+
+def member_name(node: Node) -> str:
+    return str(json.loads(request(node.address, "GET", "/api/v2/status").text)["cluster"]["name"])
 
 
 def require(condition: object, failure: str) -> None:
