@@ -71,8 +71,8 @@ async function tenAlertsFit(t) {
   await t.close(page);
 }
 
-async function marksFollowInAHeldList(t) {
-  const page = await t.page(SCREEN);
+async function marksFollowInAHeldList(t, width, name, total) {
+  const page = await t.page({ width });
   await page.goto(base);
   await page.locator('.description').first().click();
   assert.deepEqual(await violations(page), []);
@@ -80,10 +80,11 @@ async function marksFollowInAHeldList(t) {
   // A selection holds the list for any time.
   await page.locator('.count').selectText();
   const before = await boxes(page);
-  await post(base, [alert('A', { instance: 'db-2' })]);
+  await post(base, [alert(name, { instance: 'db-2' })]);
 
-  await page.locator('.receiver.waiting:has-text("1 of 3 alerts")').waitFor();
-  await page.locator('#state:has-text("11 critical")').waitFor();
+  const group = page.locator(`.group:has(h2:text-is("${name}"))`);
+  await group.locator('.receiver.waiting:has-text("1 of 3 alerts")').waitFor();
+  await page.locator(`#state:has-text("${total} critical")`).waitFor();
   assert.deepEqual(await boxes(page), before);
   await t.close(page);
 }
@@ -116,7 +117,8 @@ await test(async (t) => {
   await anEmptyPageIsNotCalm(t);
   await aHiddenTabCounts(t);
   await tenAlertsFit(t);
-  await marksFollowInAHeldList(t);
+  await marksFollowInAHeldList(t, 1440, 'A', 11);
+  await marksFollowInAHeldList(t, 320, 'B', 12);
   await aHangingRequestEndsTheAllClear(t);
   await historyKeepsTheZone(t);
 });

@@ -112,7 +112,7 @@ const tasks = {
     await other.goto(page.url());
     assert.deepEqual(await other.locator('.alert .name').allInnerTexts(), shown);
     await other.close();
-    return 2;
+    return 1;
   },
   async 'silence from a phone'(page, me) {
     await page.setViewportSize({ width: 360, height: 740 });

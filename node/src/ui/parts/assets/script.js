@@ -224,26 +224,16 @@
       morph(from, to.cloneNode(true), 0);
     }
   };
-  /** Updates what is said about delivery in a held list. No part shrinks, so no row moves up. */
+  /** Updates the marks of a held list. Each part keeps its height, so that no row moves. */
   const followMarks = (page) => {
-    const parts = (from) =>
-      new Map(
-        $$('[data-live]', from).map((node) => [
-          key(node.closest('.group') ?? node) + node.className,
-          node,
-        ]),
-      );
-    const next = parts(page);
-    const shown = [...parts(document)].map(([name, node]) => [
-      node,
-      next.get(name),
-      node.getBoundingClientRect().height,
-    ]);
+    const name = (node) => key(node.closest('.group') ?? node) + node.className;
+    const next = new Map($$('[data-live]', page).map((node) => [name(node), node]));
+    const parts = $$('[data-live]').filter((node) => next.has(name(node)));
+    const heights = parts.map((node) => node.getBoundingClientRect().height);
 
-    for (const [node, newer, height] of shown) {
-      if (!newer) continue;
-      morph(node, newer.cloneNode(true), 0);
-      node.style.minHeight = `${height}px`;
+    for (const [index, node] of parts.entries()) {
+      morph(node, next.get(name(node)).cloneNode(true), 0);
+      if (heights[index] > 0) node.style.height = `${heights[index]}px`;
     }
   };
   const announce = (page, hasList) => {
