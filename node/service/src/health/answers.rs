@@ -57,7 +57,7 @@ pub fn arrival(report: &Report, last: Option<Timestamp>, now: Timestamp) -> Answ
     let is_unknown = arrivals.is_empty() || arrivals.iter().any(Option::is_none);
 
     fault(report, ARRIVAL_FAULTS).unwrap_or_else(|| match last {
-        Some(at) if now.duration_since(at) <= QUIET_AFTER => {
+        Some(at) if now.duration_since(at) <= QUIET_AFTER && !arrivals.is_empty() => {
             Answer::new("up", "Alerts are arriving.")
         }
         _ if is_unknown => Answer::new("off", "Unknown whether alerts arrive."),
@@ -130,6 +130,13 @@ mod tests {
             delivery(&report(&[], 0)).text,
             "Nothing due is undelivered; 2 muted, 3 waiting."
         );
+    }
+
+    #[test]
+    fn an_earlier_arrival_is_not_green_without_a_report() {
+        let now = Timestamp::UNIX_EPOCH;
+
+        assert_eq!(arrival(&Report::default(), Some(now), now).class, "off");
     }
 
     #[test]
