@@ -36,7 +36,7 @@ pub(super) fn relevance(alert: &Alert) -> Relevance<'_> {
 }
 
 /// What tells an alert from the other `alerts`, such as `db-8, /var, prod`. An alert without a text
-/// is described only by its labels, so it shows all that are not shared.
+/// of its own is described only by its labels, so it shows all that are not shared.
 pub(super) fn name(alert: &Alert, alerts: &[&Alert], shared: &Kv, has_text: bool) -> String {
     let relevance = relevance(alert);
     let own = own_labels(alert, shared);

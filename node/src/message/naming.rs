@@ -111,9 +111,11 @@ pub(super) fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
 /// Whether a label says only how the problem was measured.
 pub(super) fn is_about_monitoring(relevance: &Relevance<'_>, name: &str) -> bool {
     let names_exporter = name == "job" && is_exporter(relevance.get(name));
+    let is_failing_path = name == "endpoint" && relevance.get(name).starts_with('/');
 
     (MONITORING.contains(&name) || names_exporter || relevance.is_minor(name))
         && !relevance.is_quoted(name)
+        && !is_failing_path
 }
 
 /// `worker-07:9100` adds nothing to `worker-07`.

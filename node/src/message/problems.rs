@@ -59,7 +59,7 @@ impl Problems {
 
         let mut lines = Vec::<AlertLine>::new();
         for (alert, text) in alerts.iter().zip(&texts) {
-            let name = differences::name(alert, alerts, shared, text.is_some());
+            let name = differences::name(alert, alerts, shared, text.is_some() && !is_shared);
             let earlier = &texts[..lines.len()];
             let first_use = earlier.iter().position(|other| other == text);
 

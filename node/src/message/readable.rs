@@ -508,12 +508,22 @@ mod tests {
     }
 
     #[test]
+    fn a_static_text_hides_no_label_that_says_what_is_broken() {
+        let slow = message_of([alert("endpoint=/checkout service=api", "Latency is high.")]);
+        assert_eq!(slow.with_brief_labels().labels, "Labels: endpoint=/checkout");
+
+        let labels = ["code=500 path=/pay service=api", "code=404 path=/icon service=web"];
+        let body = message_of(labels.map(|one| alert(one, "It fails."))).body(Markup::default());
+        assert!(body.contains("code=500") && body.contains("code=404"), "{body}");
+    }
+
+    #[test]
     fn a_title_names_all_environments_also_when_it_is_cut() {
         let down = |env| alert(&format!("alertname=Down host=db-1 pod=pg zone=z1 {env}"), "");
         let message = message_of(["cluster=prod", "cluster=test", ""].map(down));
 
-        for title in [message.title_within(TextLimit::chars(46)), message.title] {
-            assert!(title.ends_with(", prod, test"), "{title}");
+        for title in [message.title_within(TextLimit::chars(53)), message.title] {
+            assert!(title.ends_with(", prod, test, other"), "{title}");
         }
     }
 

@@ -97,7 +97,9 @@ impl Title {
         for name in ENVIRONMENTS.into_iter().filter(|name| !shared.has(name)) {
             let environments = values_of(name, ENVIRONMENTS_MAX);
             if !environments.is_empty() {
-                self.add(environments, true);
+                // Production may be the one environment that has no label.
+                let are_all_named = alerts.iter().all(|alert| alert.labels.has(name));
+                self.add(environments + if are_all_named { "" } else { ", other" }, true);
             }
         }
     }
