@@ -38,6 +38,17 @@ pub enum LbError {
         /// The system's error.
         source: std::io::Error,
     },
+    /// The admin socket cannot be created, for example because its directory is missing.
+    #[error(
+        "cannot create the admin socket {} (set by admin_socket.path or --admin.socket)",
+        .path.display()
+    )]
+    AdminSocket {
+        /// The configured path.
+        path: PathBuf,
+        /// The system's error.
+        source: std::io::Error,
+    },
     /// TLS cannot be used as configured.
     #[error("{place}: cannot set up TLS")]
     Tls {

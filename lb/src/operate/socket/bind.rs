@@ -31,30 +31,30 @@ pub(crate) struct BoundSocket {
 impl BoundSocket {
     /// Binds the socket and gives it its owner and permissions.
     /// # Errors
-    /// [`LbError::File`] with the configured path.
+    /// [`LbError::AdminSocket`] with the configured path.
     pub(crate) fn new(options: &AdminSocket) -> Result<Self, LbError> {
-        let file = |source| LbError::File { path: options.path.clone(), source };
+        let failed = |source| LbError::AdminSocket { path: options.path.clone(), source };
         let path = options.path.with_extension(format!("{}.tmp", std::process::id()));
         unlink(&path);
-        let listener = UnixListener::bind(&path).map_err(file)?;
+        let listener = UnixListener::bind(&path).map_err(failed)?;
         let temporary = TemporaryFile(path);
         let mode = std::fs::Permissions::from_mode(options.mode);
         let given = options.owner.as_deref().map_or(Ok(()), |o| identity::chown(&temporary.0, o));
         given
             .and_then(|()| std::fs::set_permissions(&temporary.0, mode))
             .and_then(|()| listener.set_nonblocking(true))
-            .map_err(file)?;
+            .map_err(failed)?;
         Ok(BoundSocket { listener, options: options.clone(), temporary })
     }
 
     /// Moves the socket to its configured path: there is no gap, and no moment with other permissions.
     /// # Errors
-    /// [`LbError::File`] with the configured path.
+    /// [`LbError::AdminSocket`] with the configured path.
     pub(crate) fn place(self) -> Result<PlacedSocket, LbError> {
         let BoundSocket { listener, options, temporary } = self;
         match std::fs::rename(&temporary.0, &options.path) {
             Ok(()) => Ok((listener, options)),
-            Err(source) => Err(LbError::File { path: options.path, source }),
+            Err(source) => Err(LbError::AdminSocket { path: options.path, source }),
         }
     }
 
