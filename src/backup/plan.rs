@@ -61,6 +61,11 @@ impl Plan {
         Ok(plan)
     }
 
+    /// The files of `install` that hold a certificate or a private key in PEM format.
+    pub(super) fn certificates(&self) -> impl Iterator<Item = &PathBuf> {
+        self.install.iter().filter(|(_, content)| is_pem(content)).map(|(target, _)| target)
+    }
+
     fn add_old_data(&mut self, storage: &Path) -> Result<(), String> {
         self.old_data = optional::list(&backup::directory(storage))?;
         self.old_data
@@ -78,6 +83,11 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// A block that is embedded in YAML is indented, so a configuration file does not count.
+fn is_pem(content: &[u8]) -> bool {
+    content.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN "))
 }
 
 /// Whether a file holds the service's flags, which each host has for itself.

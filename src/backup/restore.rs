@@ -17,12 +17,6 @@ use super::{RestoreFlags, Result, at, is_pipe, section};
 const REPLACED: &str = "replaced";
 const NOT_INSTALLED: &str = "not-installed";
 
-const NEXT_STEPS: &str = "Next steps:
-  1. Flags are not restored. Set the previous flags, such as --web.access-file and --notify.fallback.
-  2. Restore the same archive on every other node. A node with newer data would undo the restore.
-  3. Start the nodes. They will notify the configured receivers.
-";
-
 pub(super) fn run(flags: &RestoreFlags) -> Result<String> {
     let file = open(flags).map_err(at(&flags.file))?;
     let backup = archive::verify(&file).map_err(|error| {
@@ -160,9 +154,33 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
     let missing = plan.missing.iter().map(|path| path.display());
     report +=
         &section("The node needs these files, but they are missing on this host", missing.clone());
-    report += NEXT_STEPS;
+    report += &next_steps(plan);
     if !io::stdout().is_terminal() {
         report.extend(missing.map(|path| format!("missing={path}\n")));
     }
     report
+}
+
+fn next_steps(plan: &Plan) -> String {
+    let certificates = plan.certificates().map(|path| format!("\n       {}", path.display()));
+    let certificates = certificates.collect::<Vec<_>>().concat();
+    let certificate_step = format!(
+        "These certificates and keys are now those of the node that made the backup.\n     \
+         If each host has its own, put this host's files back:{certificates}"
+    );
+
+    let mut steps = vec![
+        "Flags are not restored. Set the previous flags, such as --web.access-file and \
+         --notify.fallback.",
+    ];
+    if !certificates.is_empty() {
+        steps.push(&certificate_step);
+    }
+    steps.extend([
+        "Restore the same archive on every other node. A node with newer data would undo the \
+         restore.",
+        "Start the nodes. They will notify the configured receivers.",
+    ]);
+
+    section("Next steps", (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")))
 }
