@@ -60,12 +60,20 @@ pub(super) struct MatcherRow {
     pub(super) op: String,
     pub(super) value: String,
     pub(super) values: Vec<String>,
+    /// The visitor has added the row to a form with further silences, which get it too.
+    pub(super) is_added: bool,
+}
+
+impl MatcherRow {
+    fn is_blank(&self) -> bool {
+        self.name.is_empty() && self.value.is_empty()
+    }
 }
 
 impl SilenceForm {
     /// The form with the matchers of the chosen scope.
     pub(super) fn with_scope(&self, app: &App) -> Self {
-        let mut form = self.clone();
+        let mut form = Self { further: self.further_with_added(), ..self.clone() };
         let wider = self.wider.iter().find(|(scope, _)| *scope == self.scope);
 
         if let Some((first, others)) = wider.and_then(|(_, silences)| silences.split_first()) {
@@ -95,6 +103,24 @@ impl SilenceForm {
         let silences = typed.and_then(|typed| of_typed_host(&typed));
         let texts = silences.map(|all| all.iter().map(ToString::to_string).collect());
         self.wider = Vec::from_iter(texts.map(|texts| (Scope::Host, texts)));
+    }
+
+    /// The matchers of each further silence, with the rows that the visitor has added.
+    pub(super) fn further_with_added(&self) -> Vec<String> {
+        let added = self.filled().filter(|row| row.is_added);
+        let added: String = added.map(|row| format!(",{}", raw(row))).collect();
+
+        let extend = |text: &String| match text.strip_suffix('}') {
+            Some(open) => format!("{open}{added}}}"),
+            None => format!("{text}{added}"),
+        };
+        self.further.iter().map(extend).collect()
+    }
+
+    /// The number of leading rows that belong only to the first silence.
+    pub(super) fn own_rows(&self) -> usize {
+        let is_own = |row: &&MatcherRow| !row.is_added && !row.is_blank();
+        self.rows.iter().filter(is_own).count()
     }
 
     /// A form for each of the further silences.
@@ -162,23 +188,22 @@ pub(super) fn read(
     let text = |name: &str| sent.last(name).trim().to_owned();
     let names = sent.all("name").zip(sent.all("op")).zip(sent.all("value"));
     let remove: Option<usize> = sent.last("remove").parse().ok();
+    let own_rows = sent.last("own_rows").parse().unwrap_or(usize::MAX);
     let rows =
-        names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(_, ((name, op), value))| {
+        names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(at, ((name, op), value))| {
             MatcherRow {
                 name: name.trim().to_owned(),
                 op: op.to_owned(),
                 value: value.to_owned(),
                 values: Vec::new(),
+                is_added: at >= own_rows,
             }
         });
     let dropped: Option<usize> = sent.last("drop").parse().ok();
     let further = sent.all("also").enumerate().filter(|(at, _)| dropped != Some(*at));
 
     let mut form = SilenceForm {
-        rows: rows
-            .filter(|row| !row.name.is_empty() || !row.value.is_empty())
-            .take(ROWS_MAX + 1)
-            .collect(),
+        rows: rows.filter(|row| !row.is_blank()).take(ROWS_MAX + 1).collect(),
         further: Vec::from_iter(further.map(|(_, text)| text.to_owned()).take(SILENCES_MAX - 1)),
         starts: text("starts"),
         length: text("length"),
@@ -201,14 +226,17 @@ pub(super) fn read(
         form.wider.extend((!silences.is_empty()).then_some((scope, silences)));
     }
 
-    let wider = form.wider.iter().flat_map(|(_, silences)| silences);
-    let lists = form.further.iter().chain(wider).map(String::as_str);
-    if silence::are_affordable(lists.chain(form.rows.iter().filter_map(pasted))) {
+    if is_affordable(&form) {
         read_pasted(&mut form, mode);
-        if let Some(name) = remove.and_then(|index| sent.all("name").nth(index)) {
+
+        let removed = remove.filter(|index| *index < own_rows);
+        if let Some(name) = removed.and_then(|index| sent.all("name").nth(index)) {
             remove_from_parts(&mut form, name.trim(), mode);
         }
-    } else {
+    }
+
+    // Pasted matchers count again, because every further silence gets the added ones.
+    if !is_affordable(&form) {
         form.further.clear();
         form.wider.clear();
         form.mistakes.push(("matchers", format!("Ignored: {TOO_COSTLY}")));
@@ -234,18 +262,28 @@ pub(super) fn read(
     form
 }
 
-/// The parts for ticked alerts all have the same labels, so a removed label leaves every part.
+fn is_affordable(form: &SilenceForm) -> bool {
+    let further = form.further_with_added();
+    let wider = form.wider.iter().flat_map(|(_, silences)| silences);
+    let lists = further.iter().chain(wider).map(String::as_str);
+
+    silence::are_affordable(lists.chain(form.rows.iter().filter_map(pasted)))
+}
+
+/// Removes a label from the parts that had the first part's labels, as those for ticked alerts do.
 fn remove_from_parts(form: &mut SilenceForm, name: &str, mode: Mode) {
-    let is_ticked =
-        !form.chosen.is_empty() && Query::parse(&form.chosen).all("view").next().is_none();
-    if !is_ticked || form.filled().any(|row| row.name == name) {
+    let own = form.rows.iter().filter(|row| !row.is_added);
+    let mut names = BTreeSet::from_iter(own.clone().map(|row| row.name.as_str()));
+    if !names.insert(name) {
         return;
     }
 
-    let first: Matchers = form.filled().filter_map(compile).collect();
+    let first: Matchers = own.filter_map(compile).collect();
     let mut seen = BTreeSet::from([first.to_string()]);
     form.further.retain_mut(|text| {
-        if let Ok(mut parsed) = parse_matchers(text, mode) {
+        if let Ok(mut parsed) = parse_matchers(text, mode)
+            && BTreeSet::from_iter(parsed.value.iter().map(Matcher::name)) == names
+        {
             parsed.value.0.retain(|matcher| matcher.name() != name);
             *text = parsed.value.to_string();
         }
@@ -267,7 +305,10 @@ fn read_pasted(form: &mut SilenceForm, mode: Mode) {
                 form.mistakes.push(("matchers", "Put commas between matchers".to_owned()));
                 form.rows.push(row);
             }
-            Some(Ok(parsed)) => form.rows.extend(parsed.value.iter().map(row_of)),
+            Some(Ok(parsed)) => {
+                let rows = parsed.value.iter().map(row_of);
+                form.rows.extend(rows.map(|one| MatcherRow { is_added: row.is_added, ..one }));
+            }
             Some(Err(error)) => {
                 form.mistakes
                     .push(("matchers", format!("Neither a label name nor a matcher: {error}")));
@@ -299,7 +340,7 @@ pub(super) fn row_of(matcher: &Matcher) -> MatcherRow {
         name: matcher.name().to_owned(),
         op: matcher.op().as_str().to_owned(),
         value: matcher.value().to_owned(),
-        values: Vec::new(),
+        ..MatcherRow::default()
     }
 }
 

@@ -58,7 +58,8 @@ impl Preview {
             let silences = texts.iter().map(|text| further(app, text));
             Vec::from_iter(silences.filter(|matchers| matchers.0.len() <= silence::MATCHERS_MAX))
         };
-        let own = typed.clone().map(|first| [vec![first], parsed(&form.further)].concat());
+        let own =
+            typed.clone().map(|first| [vec![first], parsed(&form.further_with_added())].concat());
         let wider =
             form.wider.iter().map(|(scope, texts)| ScopePreview::new(*scope, parsed(texts)));
 

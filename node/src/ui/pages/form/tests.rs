@@ -36,7 +36,29 @@ fn a_removed_label_leaves_every_part_for_ticked_alerts() {
     let parts = "also=host%3Db,disk%3D2&also=host%3Da,disk%3D3";
 
     assert_eq!(sent(&format!("{rows}&{parts}&chosen=alert%3D1")).further, [r#"{host="b"}"#]);
-    assert_eq!(sent(&format!("{rows}&{parts}&chosen=view%3D")).further.len(), 2);
+
+    // An edited silence has no chosen alerts.
+    assert_eq!(sent(&format!("{rows}&{parts}")).further, [r#"{host="b"}"#]);
+
+    let other_labels = sent(&format!("{rows}&also=node%3Db,disk%3D2"));
+    assert_eq!(other_labels.further, ["node=b,disk=2"]);
+}
+
+#[test]
+fn an_added_matcher_narrows_every_part() {
+    let first = "length=1h&own_rows=1&name=env&op=%3D&value=prod&also={env%3Dtest}";
+
+    for (added, expected) in [
+        ("name=env&op=!%3D&value=test", r#"{env=test,env!="test"}"#),
+        ("name=a%3D1,b%3D2&op=%3D&value=", r#"{env=test,a="1",b="2"}"#),
+        ("name=env&op=!%3D&value=test&remove=1", "{env=test}"),
+        ("name=&op=%3D&value=", "{env=test}"),
+    ] {
+        let form = sent(&format!("{first}&{added}"));
+
+        assert_eq!(form.further_with_added(), [expected]);
+        assert_eq!((form.own_rows(), form.further.concat().as_str()), (1, "{env=test}"));
+    }
 }
 
 #[test]
