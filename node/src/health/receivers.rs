@@ -8,6 +8,7 @@ use tocsin_core::history::OUTCOME_UNKNOWN;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
+use tocsin_core::timeline::of_fallback;
 use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, listed};
 
 use super::{remedy, wording};
@@ -50,9 +51,14 @@ pub(super) fn add_owed(failures: &mut Failures, backlog: &Backlog) {
     }
 }
 
+/// A fallback may still be owed alerts that the receiver's own integrations have since delivered.
+fn is_own((_, integration): &(String, String)) -> bool {
+    of_fallback(integration).is_none()
+}
+
 pub(super) fn counts(engine: &Handle, failures: &Failures, backlog: &Backlog) -> DeliveryCounts {
     let mut by_receiver = BTreeMap::<_, Vec<_>>::new();
-    for names @ (receiver, _) in failures.keys() {
+    for names @ (receiver, _) in failures.keys().filter(|names| is_own(names)) {
         by_receiver.entry(receiver).or_default().extend(backlog.undelivered.get(names));
     }
 
@@ -77,7 +83,8 @@ pub(super) fn findings(engine: &Handle, failures: &Failures, backlog: &Backlog) 
 fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -> Finding {
     let (receiver, integration) = names;
     let summary = format!("Notifications to {receiver} ({integration}) are failing.");
-    let cause = whereabouts(backlog.undelivered.get(names)) + &last_error(failing);
+    let owed = backlog.undelivered.get(names).filter(|_| is_own(names));
+    let cause = whereabouts(owed) + &last_error(failing);
 
     let since = Some(time::rfc3339_seconds(failing.since));
     Finding {
@@ -89,7 +96,8 @@ fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -
 fn many_failing(failures: &Failures, backlog: &Backlog) -> Option<Finding> {
     let oldest = failures.values().min_by_key(|failing| failing.since)?;
     let summary = format!("Notifications to {} are failing.", receivers(failures.keys()));
-    let alerts = whereabouts(failures.keys().filter_map(|names| backlog.undelivered.get(names)));
+    let own = failures.keys().filter(|names| is_own(names));
+    let alerts = whereabouts(own.filter_map(|names| backlog.undelivered.get(names)));
     let cause = format!("{} integrations fail. {alerts}{}", failures.len(), last_error(oldest));
 
     let since = Some(time::rfc3339_seconds(oldest.since));
@@ -184,7 +192,25 @@ pub(crate) fn cause(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::cause;
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn only_a_receivers_own_integration_calls_an_alert_undelivered() {
+        let at = Timestamp::UNIX_EPOCH;
+        let failing = Failing { since: at, at, why: "refused with 404".into() };
+
+        for (integration, is_counted) in [("webhook", true), ("fallback webhook", false)] {
+            let names = ("pager".to_owned(), integration.to_owned());
+            let mut backlog = Backlog::default();
+            let owed = backlog.undelivered.entry(names.clone()).or_default();
+            owed.alerts.push(tocsin_core::label::Labels::default().fingerprint());
+
+            let cause = one_failing(&names, &failing, &backlog).cause;
+            assert_eq!(cause.contains("1 alert is not delivered"), is_counted, "{cause}");
+        }
+    }
 
     #[test]
     fn a_cause_stands_without_its_request() {

@@ -90,8 +90,14 @@ impl Ledger {
 
         // An attempt with an unknown outcome moves `opened` too, but leaves `told` alone.
         let since = if row.is_open() { Timestamp::UNIX_EPOCH } else { since };
-        let is_confirmed = row.told > Moment::NEVER && self.has_notified(hash, since);
-        is_confirmed.then(|| row.opened.time())
+        if row.told > Moment::NEVER && self.has_notified(hash, since) {
+            return Some(row.opened.time());
+        }
+
+        // The alert is owed again, as after the end of an acknowledgement.
+        let is_reminder = row.is_owed() && self.is_shown_firing(hash);
+        let moment = if row.opened <= self.confirmed_at() { row.opened } else { row.told };
+        is_reminder.then(|| moment.time())
     }
 
     /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.

@@ -34,7 +34,7 @@ impl DeliveryReader<'_> {
         timelines: &[AlertTimeline],
         deliveries: &mut Vec<Delivery>,
     ) {
-        let since = self.episode_start(alert, timelines);
+        let since = self.episode_start(alert, timelines, !deliveries.is_empty());
 
         for timeline in timelines {
             // The ledger knows better, because it follows an integration through reloads.
@@ -67,7 +67,12 @@ impl DeliveryReader<'_> {
     }
 
     /// When the alert last began to fire. A flap that no flush has seen does not count.
-    fn episode_start(&self, alert: Fingerprint, timelines: &[AlertTimeline]) -> Option<Timestamp> {
+    fn episode_start(
+        &self,
+        alert: Fingerprint,
+        timelines: &[AlertTimeline],
+        is_in_group: bool,
+    ) -> Option<Timestamp> {
         let last = |is_wanted: fn(&EventKind) -> bool| {
             let events = timelines.iter().flat_map(|one| one.timeline.events());
             events.filter(|event| is_wanted(&event.kind)).map(|event| event.at).max()
@@ -77,8 +82,9 @@ impl DeliveryReader<'_> {
 
         // The alert may have fired again since the last flush.
         let times = self.shared.tables.alerts.with(alert, |alert| alert.times());
-        let received_at =
-            times.filter(|one| one.received_at < one.ends_at).map(|one| one.received_at);
+        let received_at = times
+            .filter(|one| one.received_at < one.ends_at && (is_in_group || one.ends_at > self.now))
+            .map(|one| one.received_at);
         if fired_at <= ended_at && ended_at < received_at { received_at } else { fired_at }
     }
 
