@@ -104,7 +104,7 @@ impl<'a> Relevance<'a> {
     }
 
     /// The name of the subject's label.
-    pub(super) fn subject(&self) -> Option<&'a str> {
+    pub(crate) fn subject(&self) -> Option<&'a str> {
         self.subject
     }
 

@@ -2,7 +2,7 @@
 
 use super::Kv;
 use super::cut::{TextLimit, one_line, short_line};
-use super::labels::{Relevance, is_opaque};
+use super::labels::{Relevance, is_internal, is_opaque};
 use super::subject::{HOSTS, is_exporter, without_port};
 
 /// Labels that tell installations apart, in which the names of hosts and namespaces may repeat.
@@ -108,14 +108,20 @@ pub(super) fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
     !is_in_head && (!MONITORING.contains(&name) || relevance.is_quoted(name))
 }
 
-/// Whether a label says only how the problem was measured.
+/// Whether a label says only how the problem was measured. Without a subject, the exporter's
+/// labels may be all that names the failing service.
 pub(super) fn is_about_monitoring(relevance: &Relevance<'_>, name: &str) -> bool {
     let names_exporter = name == "job" && is_exporter(relevance.get(name));
-    let is_failing_path = name == "endpoint" && relevance.get(name).starts_with('/');
+    let is_redundant =
+        relevance.subject().is_some() && (names_exporter || relevance.is_minor(name));
 
-    (MONITORING.contains(&name) || names_exporter || relevance.is_minor(name))
+    // Only in Kubernetes is `endpoint` the name of the scraped port.
+    let is_failing_endpoint = name == "endpoint"
+        && (relevance.get(name).starts_with('/') || relevance.get("namespace").is_empty());
+
+    (MONITORING.contains(&name) || is_internal(name) || is_redundant)
         && !relevance.is_quoted(name)
-        && !is_failing_path
+        && !is_failing_endpoint
 }
 
 /// `worker-07:9100` adds nothing to `worker-07`.

@@ -509,8 +509,18 @@ mod tests {
 
     #[test]
     fn a_static_text_hides_no_label_that_says_what_is_broken() {
-        let slow = message_of([alert("endpoint=/checkout service=api", "Latency is high.")]);
-        assert_eq!(slow.with_brief_labels().labels, "Labels: endpoint=/checkout");
+        for (labels, expected) in [
+            ("endpoint=/checkout namespace=shop service=api", "endpoint=/checkout"),
+            ("endpoint=checkout service=api", "endpoint=checkout"),
+            (
+                "instance=10.0.0.7:9121 job=redis_exporter namespace=cache \
+                 pod=redis-exporter-abc service=redis-sessions",
+                "service=redis-sessions",
+            ),
+        ] {
+            let shown = message_of([alert(labels, "It fails.")]).with_brief_labels().labels;
+            assert!(shown.contains(expected), "{labels}: {shown}");
+        }
 
         let labels = ["code=500 path=/pay service=api", "code=404 path=/icon service=web"];
         let body = message_of(labels.map(|one| alert(one, "It fails."))).body(Markup::default());

@@ -126,7 +126,7 @@ async fn every_page_that_names_an_alert_names_its_cluster() {
     get("/history").until(node.address, |page| page.body.contains("db-1")).await;
 
     for (request, start, end) in [
-        (get("/alerts"), r#"<div class="chips shared">"#, "<details"),
+        (get("/alerts"), r#"<div class="what">"#, "<details"),
         (get("/alerts"), r#"<span class="place">"#, r#"<span class="lead">"#),
         (get("/history"), r#"<tr><th scope="row">"#, "</th>"),
         (form(one.to_owned()), r#"name="scope" value="own""#, "</label>"),
@@ -160,6 +160,33 @@ async fn one_alert_of_production_shows_among_many_of_staging() {
     for shown in [headings.concat(), rows.concat()] {
         assert!(shown.contains("cluster=prod, test"), "{shown}");
     }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_heading_admits_an_alert_without_an_environment() {
+    let node = Node::start(CONFIG, |_, _| {}).await;
+    let alerts = ["test", ""].map(|cluster| crash([("by", "name"), ("cluster", cluster)]));
+    fire(&node, &alerts).await;
+
+    let list = listing(&node, "/alerts", 2).await;
+    let heading = texts(&list, r#"<div class="named">"#, &["</div>"]).concat();
+    assert!(heading.contains("cluster=test, other"), "{heading}");
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_row_leads_with_the_host_although_its_text_quotes_the_job() {
+    let node = Node::start(CONFIG, |_, _| {}).await;
+    let alert = json!({
+        "labels": {"alertname": "Memory", "instance": "web-1:9100", "job": "node"},
+        "annotations": {"description": "The node is nearly out of memory."},
+    });
+    post("/api/v2/alerts", json!([alert])).to(node.address).await;
+
+    let list = listing(&node, "/alerts", 1).await;
+    let subject = texts(&list, r#"<a class="name""#, &["</a>"]).concat();
+    assert!(subject.contains("web-1:9100"), "{subject}");
     node.stop().await;
 }
 

@@ -29,7 +29,9 @@ impl<'a> AlertLine<'a> {
             row.place.iter().partition(|chip| ENVIRONMENTS.contains(&&*chip.name));
         let [text, folded_text] = by_relevance(&row.summary, row.description(), &labels);
 
-        let subject = match (!labels.is_empty()).then(|| labels.remove(0)) {
+        // A label that the text quotes by chance, such as `job="node"`, can precede the subject.
+        let position = labels.iter().position(|chip| row.subject.as_ref() == Some(&chip.name));
+        let subject = match (!labels.is_empty()).then(|| labels.remove(position.unwrap_or(0))) {
             Some(chip) if !heading.get("alertname").is_empty() => chip.value.clone(),
             Some(chip) if !heading.has(&chip.name) => format!("{} {}", row.name, chip.value),
             _ => row.name.clone(),
@@ -59,8 +61,9 @@ fn by_relevance<'a>(summary: &'a str, description: &'a str, place: &[&Chip]) -> 
 /// The number of an environment's colour, which is the same on every page and node.
 ///
 /// Unlike a hash, a sum keeps `prod` and `staging` apart whatever else the two names share.
+/// The divisor 17 also separates the other usual pairs, which the test lists.
 pub(crate) fn colour(environment: &str) -> usize {
-    environment.bytes().map(usize::from).sum::<usize>() % COLOURS
+    environment.bytes().map(|byte| usize::from(byte % 17)).sum::<usize>() % COLOURS
 }
 
 #[cfg(test)]
@@ -74,7 +77,18 @@ mod tests {
                 assert_ne!(colour(&format!("{production}-eu1")), colour(&format!("{other}-eu1")));
             }
         }
-        assert_ne!(colour("prod-eu1"), colour("prod-eu2"));
+
+        for (one, other) in [
+            ("prod-eu1", "prod-eu2"),
+            ("prod-eu1", "prod-us1"),
+            ("prod-eu1", "prod-ap1"),
+            ("us-east-1", "us-west-1"),
+            ("prd", "stg"),
+            ("prd", "dev"),
+            ("prod", "nonprod"),
+        ] {
+            assert_ne!(colour(one), colour(other), "{one} and {other}");
+        }
     }
 
     #[test]

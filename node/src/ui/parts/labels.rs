@@ -145,6 +145,8 @@ pub(crate) struct AlertRow {
     pub(crate) chips: Vec<Chip>,
     /// The labels that are never folded: see [`place::chips`] and [`tell_apart`].
     pub(crate) place: Vec<Chip>,
+    /// The name of the subject's label.
+    pub(crate) subject: Option<String>,
     /// Internal annotations come last.
     pub(crate) notes: Vec<Note>,
     pub(crate) links: Vec<AlertLink>,
@@ -228,6 +230,7 @@ pub(crate) fn row(
         summary: summary.map(|note| note.value.clone()).unwrap_or_default(),
         chips,
         place: place::chips(&relevance),
+        subject: relevance.subject().map(str::to_owned),
         links: links(&notes, view.alert.generator_url()),
         since: When::distance(view.alert.times().starts_at, now),
         is_permitted: request.actor.responds_to(&view.alert),
@@ -242,7 +245,7 @@ pub(crate) fn row(
 /// The runbook first, the source last: `dashboard_url` is shown as `Dashboard`.
 fn links(notes: &[Note], source: &str) -> Vec<AlertLink> {
     let mut notes: Vec<&Note> = notes.iter().filter(|note| note.is_link).collect();
-    notes.sort_by_key(|note| !note.name.starts_with("runbook"));
+    notes.sort_by_key(|note| !["runbook", "playbook"].iter().any(|it| note.name.starts_with(it)));
     let word = |name: &str| {
         let name = name.strip_suffix("_url").or(name.strip_suffix("URL")).unwrap_or(name);
         let name = name.replace('_', " ");

@@ -52,8 +52,9 @@ pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec
 
     let mixed = ENVIRONMENTS.into_iter().zip(values).filter(|(_, values)| values.len() > 1);
     let chip = |(name, mut values): (&str, BTreeSet<String>)| {
-        values.remove("");
-        Chip::short(name, &in_words(&values))
+        // Production may be the one environment that has no label.
+        let unlabelled = if values.remove("") { ", other" } else { "" };
+        Chip::short(name, &(in_words(&values) + unlabelled))
     };
     mixed.map(chip).collect()
 }
