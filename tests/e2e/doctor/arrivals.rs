@@ -51,6 +51,20 @@ fn every_node_and_the_balancer_name_the_last_sender() {
 }
 
 #[test]
+fn the_arrivals_of_a_dead_node_still_count_on_the_dashboard() {
+    let mut site = Site::new(2);
+    site.start();
+
+    let alerts = json!([firing("A")]).to_string();
+    assert_eq!(post(site.nodes[1].port, V2, &[], &alerts), 200);
+    says_everywhere(&site, "from 127.0.0.1");
+
+    site.stop(1);
+    shows(site.stats, "/stats", "1 of 2 up.");
+    shows(site.stats, "/stats", "Alerts are arriving.");
+}
+
+#[test]
 fn test_alerts_and_posts_that_store_nothing_are_no_arrival() {
     let mut site = Site::new(1);
     site.restart(0, &["--alerts.per-alertname-limit=1"]);
