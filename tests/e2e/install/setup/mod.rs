@@ -3,6 +3,7 @@
 
 mod decisions;
 mod first_release;
+mod roles;
 
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -443,19 +444,6 @@ fn balancer_gets_a_file_that_loads() {
         assert!(file.contains(&format!("address: \"{address}\"")), "{file}");
     }
     assert!(std::fs::read_to_string(host.path("ufw")).expect("rules").contains("8404/tcp"));
-}
-
-#[test]
-fn both_roles_recommend_the_balancer_as_the_only_target() {
-    for arguments in [&GUIDE[..], &["lb", "--peers", "203.0.113.10,203.0.113.11"]] {
-        let host = Host::debian();
-        std::fs::create_dir_all(host.path("root/etc/tocsin")).expect("writable");
-        let said = host.succeeds(arguments);
-
-        let targets = Vec::from_iter(said.lines().filter(|line| line.contains("targets: [")));
-        assert!(matches!(targets[..], [only] if !only.contains(',')), "{said}");
-        assert!(!said.contains("  timeout:") && said.contains("dead man's switch"), "{said}");
-    }
 }
 
 #[test]
