@@ -74,6 +74,22 @@ fn every_metric_that_is_watched_exists() {
     }
 }
 
+/// With a range query, a tile keeps the last value of a series that has ended.
+#[test]
+fn tiles_show_the_present_value() {
+    for name in ["nodes", "balancer"] {
+        let text = read(&format!("packaging/grafana/tocsin-{name}.json"));
+        let dashboard: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        let panels = dashboard["panels"].as_array().expect("panels");
+
+        let tiles = Vec::from_iter(panels.iter().filter(|panel| panel["type"] == "stat"));
+        assert!(!tiles.is_empty(), "{name}");
+        for tile in tiles {
+            assert_eq!(tile["targets"][0]["instant"], true, "{}", tile["title"]);
+        }
+    }
+}
+
 #[test]
 fn rules_are_accepted_and_every_alert_has_a_page() {
     let rules = repository("packaging/prometheus/rules.yml");
