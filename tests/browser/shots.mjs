@@ -2,7 +2,7 @@
 //   node tests/browser/shots.mjs '{"base": "http://127.0.0.1:9093", "into": "DIRECTORY"}'
 // against a node with alerts (seed.mjs). Not a test. Those of the manual:
 //   "only": ["alerts", "alert"], "alert": "HighErrorRate", "themes": ["light"], "widths": [1100], "height": 640
-// For those of the README, use three nodes and a balancer that has had traffic for five minutes.
+// For the README's dashboard, run the demo for five minutes, and enter `k 1`, `b` and an empty line.
 // "pages" replaces the list of pages with paths of your own. For the stats dashboard:
 //   "base": "http://127.0.0.1:8404", "pages": {"stats": "stats?minutes=5"}
 import { mkdirSync } from 'node:fs';
