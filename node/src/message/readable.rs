@@ -509,6 +509,9 @@ mod tests {
 
     #[test]
     fn a_static_text_hides_no_label_that_says_what_is_broken() {
+        let slow = message_of([alert("endpoint=/checkout service=api", "Latency is high.")]);
+        assert_eq!(slow.with_brief_labels().labels, "Labels: endpoint=/checkout");
+
         for (labels, expected) in [
             ("endpoint=/checkout namespace=shop service=api", "endpoint=/checkout"),
             ("endpoint=checkout service=api", "endpoint=checkout"),
