@@ -6,6 +6,9 @@ use url::form_urlencoded;
 use super::markup::fits_a_message;
 use super::{ACKNOWLEDGE_LABEL, Alert, Data, Markup, is_web};
 
+/// The name of a runbook's annotation starts with one of these words.
+pub(crate) const RUNBOOK_NAMES: &[&str] = &["runbook", "playbook"];
+
 /// Some services cut longer links.
 const LINK_MAX_BYTES: usize = 500;
 /// A graph's URL holds a whole query. In plain text, a long one would crowd out the message.
@@ -66,8 +69,7 @@ fn references(alerts: &[&Alert]) -> Vec<(&'static str, String)> {
         Some((label, url.to_owned()))
     };
 
-    let kinds: [(_, &[_]); 2] =
-        [("Runbook", &["runbook", "playbook"]), ("Dashboard", &["dashboard", "grafana"])];
+    let kinds = [("Runbook", RUNBOOK_NAMES), ("Dashboard", &["dashboard", "grafana"])];
     kinds.into_iter().filter_map(find).collect()
 }
 

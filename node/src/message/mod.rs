@@ -28,6 +28,7 @@ pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
 pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};
 pub use kv::Kv;
 pub(crate) use labels::{Relevance, is_descriptive, is_internal};
+pub(crate) use links::RUNBOOK_NAMES;
 pub(crate) use markup::{Dialect, Markup, is_web};
 pub(crate) use naming::{ENVIRONMENTS, naming};
 pub use notice::Situation;

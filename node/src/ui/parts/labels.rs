@@ -13,7 +13,7 @@ use super::when::{When, span};
 use super::{link, place, submission};
 use crate::app::HttpRequest;
 use crate::engine::{AlertView, Handle};
-use crate::message::{SUMMARY_NAMES, is_internal, severity_rank};
+use crate::message::{RUNBOOK_NAMES, SUMMARY_NAMES, is_internal, severity_rank};
 
 const CHIP_MAX_CHARS: usize = 500;
 
@@ -245,7 +245,7 @@ pub(crate) fn row(
 /// The runbook first, the source last: `dashboard_url` is shown as `Dashboard`.
 fn links(notes: &[Note], source: &str) -> Vec<AlertLink> {
     let mut notes: Vec<&Note> = notes.iter().filter(|note| note.is_link).collect();
-    notes.sort_by_key(|note| !["runbook", "playbook"].iter().any(|it| note.name.starts_with(it)));
+    notes.sort_by_key(|note| !RUNBOOK_NAMES.iter().any(|it| note.name.starts_with(it)));
     let word = |name: &str| {
         let name = name.strip_suffix("_url").or(name.strip_suffix("URL")).unwrap_or(name);
         let name = name.replace('_', " ");
