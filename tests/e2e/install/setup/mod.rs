@@ -735,7 +735,7 @@ fn wrong_words_and_hosts_are_refused_by_code() {
     host.ends_with(
         &["--no-start"],
         0,
-        "stop and disable that program before you start tocsin-node",
+        "so tocsin-node cannot start yet; stop and disable that program",
     );
     host.stub("id", "#!/bin/sh\necho 1000\n");
     host.ends_with(&GUIDE, 5, "root");
