@@ -56,6 +56,17 @@ fn uninstalling_one_role_never_removes_the_other() {
 }
 
 #[test]
+fn the_advised_uninstall_names_the_role() {
+    let host = Host::debian();
+
+    let said = host.succeeds(&GUIDE);
+    assert!(said.contains("sudo tocsin-setup node --uninstall"), "{said}");
+
+    let said = host.succeeds(&[&BALANCER[..], &["--listen-port", "9095"]].concat());
+    assert!(said.contains("sudo tocsin-setup lb --uninstall"), "{said}");
+}
+
+#[test]
 fn a_purge_spares_a_node_that_was_enabled_without_the_setup() {
     let host = Host::debian();
     std::fs::write(host.path("enabled"), "tocsin-node\n").expect("writable");
@@ -74,12 +85,16 @@ fn the_only_role_can_be_uninstalled_by_name() {
 }
 
 #[test]
-fn a_balancer_on_the_port_of_a_node_is_told_to_move() {
-    let host = Host::debian();
-    host.succeeds(&GUIDE);
+fn the_second_role_on_a_taken_port_is_told_how_to_share_the_host() {
+    let orders: [(&[&str], &[&str]); 2] = [(&GUIDE, &BALANCER), (&BALANCER, &GUIDE)];
 
-    let listener = "LISTEN 0 4096 *:9093 *:* users:((\"tocsin\",pid=7,fd=9))\n";
-    std::fs::write(host.path("ports"), listener).expect("writable");
+    for (first, second) in orders {
+        let host = Host::debian();
+        host.succeeds(first);
 
-    host.ends_with(&BALANCER, 1, "give the balancer another --listen-port");
+        let listener = "LISTEN 0 4096 *:9093 *:* users:((\"tocsin\",pid=7,fd=9))\n";
+        std::fs::write(host.path("ports"), listener).expect("writable");
+
+        host.ends_with(second, 1, "give the balancer another --listen-port");
+    }
 }
