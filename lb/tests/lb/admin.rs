@@ -11,7 +11,7 @@ use crate::harness::*;
 struct Managed {
     lb: Lb,
     path: PathBuf,
-    _fakes: Vec<Fake>,
+    fakes: Vec<Fake>,
     _directory: tempfile::TempDir,
 }
 
@@ -25,7 +25,7 @@ fn managed(mode: AdminMode, level: Level) -> Managed {
         Some(AdminSocket { path: path.clone(), given: true, level, ..AdminSocket::default() });
     let lb = Lb::start(config);
     eventually("the socket is there", || path.exists().then_some(()));
-    Managed { lb, path, _fakes: fakes, _directory: directory }
+    Managed { lb, path, fakes, _directory: directory }
 }
 
 fn socket(path: &Path, commands: &str) -> String {
@@ -57,13 +57,14 @@ fn the_socket_answers_as_haproxys() {
         "Absolute weight can only be between 0 and 256 inclusive.\n\n"
     );
     assert_eq!(say("set server alertmanager_backend/n1 weight 10"), "\n");
+    let host = m.fakes[0].address.ip();
     assert!(
-        say("set server alertmanager_backend/n1 addr 127.0.0.1")
+        say(&format!("set server alertmanager_backend/n1 addr {host}"))
             .starts_with("no need to change the addr, no need to change the port by")
     );
     assert!(
         say("set server alertmanager_backend/n1 addr 127.0.0.2 port 9")
-            .starts_with("IP changed from '127.0.0.1' to '127.0.0.2', port changed from '")
+            .starts_with(&format!("IP changed from '{host}' to '127.0.0.2', port changed from '"))
     );
     assert!(say("show map").contains("not applicable"));
     assert!(say("nonsense").starts_with("Unknown command."));

@@ -28,9 +28,10 @@ fn secure(fakes: &[&Fake], change: impl FnOnce(&mut Config)) -> Secure {
 impl Secure {
     /// What curl says: the version, the status and the body, parted by blanks.
     fn curl(&self, words: &[&str], path: &str) -> String {
+        let host = self.lb.address.ip();
         let port = self.lb.address.port();
         let output = Command::new("curl")
-            .args(["-s", "-m", "20", "--resolve", &format!("lb.example:{port}:127.0.0.1")])
+            .args(["-s", "-m", "20", "--resolve", &format!("lb.example:{port}:{host}")])
             .arg("--cacert")
             .arg(&self.own.certificate)
             .args(["-w", "%{stderr}%{http_version} %{http_code} "])
@@ -107,9 +108,8 @@ fn a_failing_server_costs_no_stream() {
         Fake::new(|_| Act::Last(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf".to_vec()));
     let s = secure(&[&cut], |_| {});
     // The stream is reset: curl does not take half for the whole.
-    let port = s.lb.address.port();
     let output = Command::new("curl")
-        .args(["-sk", "--http2", "-m", "10", &format!("https://127.0.0.1:{port}/")])
+        .args(["-sk", "--http2", "-m", "10", &format!("https://{}/", s.lb.address)])
         .output()
         .unwrap();
     assert!(!output.status.success());

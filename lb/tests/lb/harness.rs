@@ -1,8 +1,8 @@
 //! A balancer on free ports, servers that do as they are told, and a client that sees every byte.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -18,6 +18,16 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) const SOON: Duration = Duration::from_secs(5);
 /// A limit that one request is to reach and another is not, also on a busy machine.
 pub(crate) const SHORT: Duration = Duration::from_secs(2);
+
+/// Returns a loopback address that no other listener of this program uses.
+///
+/// Other tests still send to ports that they have released. On 127.0.0.1, the kernel may give such
+/// a port to a new listener, which then counts those requests.
+pub(crate) fn unshared_host() -> Ipv4Addr {
+    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
+
+    Ipv4Addr::from_bits(NEXT.fetch_add(1, SeqCst))
+}
 
 /// What a server does with a request.
 #[derive(Clone, Debug)]
@@ -98,7 +108,7 @@ type Connections = Arc<Mutex<Vec<(usize, TcpStream)>>>;
 
 impl Fake {
     pub(crate) fn new(behaviour: impl Fn(&Seen) -> Act + Send + Sync + 'static) -> Self {
-        let port = Port::reserve();
+        let port = Port::reserve_on(unshared_host());
         let listener = TcpListener::bind(port.address).unwrap();
         let fake = Fake {
             address: port.address,
@@ -373,7 +383,7 @@ impl Lb {
         let mut at = 0;
         let mut listeners = Listeners::default();
         let mut bind = |count: usize| {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let listener = TcpListener::bind((unshared_host(), 0)).unwrap();
             let address = listener.local_addr().unwrap();
             listeners.0.push((at, listener));
             at += count;

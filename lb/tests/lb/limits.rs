@@ -202,9 +202,13 @@ fn full(directory: &Path, server: &Fake) -> (Lb, [RawClient; 2]) {
     (lb, [first, second])
 }
 
-/// Clients that wait in the kernel at a port of 127.0.0.1: the `rx_queue` of its listening socket. The list may skip a line while it changes.
+/// Counts the clients that wait in the kernel at `address`, from the `rx_queue` of the listening
+/// socket. The kernel's list may skip a line while it changes.
 fn unaccepted(address: SocketAddr) -> Option<u32> {
-    let listening = format!("0100007F:{:04X} 00000000:0000 0A ", address.port());
+    let SocketAddr::V4(address) = address else { panic!("{address} is not IPv4") };
+    let host = u32::from_ne_bytes(address.ip().octets());
+    let listening = format!("{host:08X}:{:04X} 00000000:0000 0A ", address.port());
+
     let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
     u32::from_str_radix(&sockets.split_once(&listening)?.1[9..17], 16).ok()
 }

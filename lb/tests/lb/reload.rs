@@ -91,9 +91,9 @@ fn a_server_that_stays_is_known_after_a_reload() {
     // No check can find it out anew.
     file.say("disable health b/b");
     let other = Fake::new(|_| ok("other"));
-    let moved = other.address.port();
-    let said = file.say(&format!("set server b/c addr 127.0.0.1 port {moved}"));
-    assert!(said.contains("port changed from"), "{said}");
+    let moved = other.address;
+    let said = file.say(&format!("set server b/c addr {} port {}", moved.ip(), moved.port()));
+    assert!(said.contains("IP changed from"), "{said}");
 
     // The first goes, so that the others move up.
     let path = file.write(&[("b", b), ("c", c)], checks);

@@ -131,7 +131,12 @@ fn figures_are_haproxys() {
                 stage.say("set weight alertmanager_backend/alertmanager2 3");
                 stage.say("set server alertmanager_backend/alertmanager3 state maint");
             }
-            let text = stage.say("show servers state");
+
+            let mut text = stage.say("show servers state");
+            for (n, server) in (1..).zip(&stage.servers) {
+                text = text.replace(&format!(" {} ", server.address.ip()), &format!(" host{n} "));
+            }
+
             for line in text.lines() {
                 let mut words: Vec<_> = line.split(' ').collect();
                 if words.len() > 20 && words[0] != "#" {

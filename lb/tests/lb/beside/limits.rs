@@ -70,23 +70,19 @@ fn limits_hold_as_haproxys() {
         .file(&[ONE_AT_A_TIME, ("timeout queue 1m", "timeout queue 300ms")]),
         scenario("a full server hands its share to the others", |stage| {
             let (open, come) = latched(stage);
-            let mut one = stage.connect();
-            one.send(&get("/1"));
-            if come.load(SeqCst) == 0 {
-                // The first request may have gone to the other.
-                eventually("a request somewhere", || {
-                    (come.load(SeqCst) + stage.servers[1].seen().len() > 0).then_some(())
-                });
-            }
-            let mut held = vec![one];
+            let wait_arrived = |sent: usize| {
+                let arrived = || come.load(SeqCst) + stage.servers[1].seen().len();
+                eventually("all requests at a server", || (arrived() >= sent).then_some(()));
+            };
+
+            // The first request may go to the second server.
+            let mut held = vec![];
             while come.load(SeqCst) == 0 {
                 held.push(stage.connect());
                 held.last_mut().unwrap().send(&get("/1"));
-                let before = stage.servers[1].seen().len();
-                eventually("it came", || {
-                    (come.load(SeqCst) > 0 || stage.servers[1].seen().len() > before).then_some(())
-                });
+                wait_arrived(held.len());
             }
+
             let clients: Vec<_> = (0..4)
                 .map(|_| {
                     let mut talk = stage.connect();
@@ -95,10 +91,8 @@ fn limits_hold_as_haproxys() {
                 })
                 .collect();
             stage.wait_field("FRONTEND", "req_tot", &(4 + held.len()).to_string());
-            eventually("all came somewhere", || {
-                let served = stage.servers[1].seen().len();
-                (served + come.load(SeqCst) >= 4 + held.len()).then_some(())
-            });
+            wait_arrived(4 + held.len());
+
             stage.fact(format!("at the full one: {}", come.load(SeqCst)));
             open.store(true, SeqCst);
             let answers: Vec<_> = clients.into_iter().map(|mut t| t.reply(false).status).collect();

@@ -128,12 +128,16 @@ fn operators_find_haproxys_commands() {
             stage.note_log(1);
         }),
         scenario("an address changes while it runs", |stage| {
+            let own = &stage.servers[0].address;
             let other = &stage.servers[1].address;
             stage.say("set server alertmanager_backend/alertmanager2 state maint");
             if stage.fault {
-                let port = other.port();
-                let answer = stage.say(&format!("set server {B1} addr 127.0.0.1 port {port}"));
-                stage.fact(answer.replace(|c: char| c.is_ascii_digit(), "N").replace("NNNNN", "N"));
+                // The first command changes only the port, and the second the address and the port.
+                for (host, port) in [(own.ip(), 9), (other.ip(), other.port())] {
+                    let answer = stage.say(&format!("set server {B1} addr {host} port {port}"));
+                    let words = answer.split(char::is_numeric).filter(|word| !word.is_empty());
+                    stage.fact(Vec::from_iter(words).join("N"));
+                }
             }
             stage.fact(stage.quiet("/").body);
         })

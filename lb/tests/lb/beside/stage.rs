@@ -27,7 +27,6 @@ type Behaviour = Arc<dyn Fn(&Seen) -> Act + Send + Sync>;
 pub(crate) struct Stage {
     /// Whether what the scenario is about happens: not in a twin that is played without it.
     pub fault: bool,
-    /// Dropped before the servers, whose ports another test may get.
     running: Running,
     pub servers: Vec<Fake>,
     pub stats: SocketAddr,
@@ -224,11 +223,7 @@ impl Stage {
 
     /// Notes how many requests each server got, for all servers.
     pub(crate) fn note_counts(&self) {
-        // Another test may still send to a closed port whose number a server has been given since.
-        let is_own = |request: &&Seen| request.values("host") == ["t"];
-        let count = |server: &Fake| server.seen().iter().filter(is_own).count().to_string();
-
-        let counts = Vec::from_iter(self.servers.iter().map(count));
+        let counts = Vec::from_iter(self.servers.iter().map(|fake| fake.seen().len().to_string()));
         self.fact(format!("requests at the servers: {}", counts.join(" ")));
     }
 
@@ -369,7 +364,7 @@ fn change(text: &mut String, from: &str, to: &str) {
 static START: Mutex<()> = Mutex::new(());
 
 fn haproxy(path: &Path, text: &str) -> (SocketAddr, SocketAddr, Running) {
-    let bind = || TcpListener::bind("127.0.0.1:0").unwrap();
+    let bind = || TcpListener::bind((unshared_host(), 0)).unwrap();
     let (front, stats) = (bind(), bind());
     // HAProxy drops a log line when another of its threads is writing to standard output.
     let text = text

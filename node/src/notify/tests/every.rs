@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
+use tocsin_testkit::Port;
 
 use super::testing::*;
 use crate::notify::receivers::SAMPLES;
@@ -95,9 +95,8 @@ impl Sample {
 
     /// How an attempt ends when nobody listens at the service's address.
     async fn refused(&self) -> String {
-        let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", closed.local_addr().unwrap());
-        drop(closed);
+        let closed = Port::reserve();
+        let url = format!("http://{}", closed.address);
         let proxy = format!("    proxy_url: {url}\n");
         let config = self.with(if self.host.is_some() { &proxy } else { "" });
         self.delivered(&notifier(&at(&config, &format!("{url}/SECRET"))), LONG).await
