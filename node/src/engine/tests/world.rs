@@ -295,7 +295,15 @@ impl TestNode {
 
     /// Ends as at SIGTERM.
     pub(super) async fn stop(self) {
-        self.process.stop().await;
+        // A peer acknowledges a write from its log's thread, in real time. A node that leaves
+        // before that waits on a timer, which never fires while the test's clock stands still.
+        for _ in 0..POLLS_MAX {
+            if self.handle.cluster().facts().peers.iter().all(|peer| peer.lag.is_zero()) {
+                return self.process.stop().await;
+            }
+            pause().await;
+        }
+        panic!("a peer never acknowledged a write");
     }
 
     /// Ends as at kill -9.
