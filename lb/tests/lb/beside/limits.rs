@@ -25,6 +25,12 @@ fn wait_come(come: &AtomicUsize, n: usize) {
     eventually("requests at the server", || (come.load(SeqCst) >= n).then_some(()));
 }
 
+/// Waits until the latched server and the second server together have received `sent` requests.
+fn wait_arrived(stage: &Stage, come: &AtomicUsize, sent: usize) {
+    let arrived = || come.load(SeqCst) + stage.servers[1].seen().len();
+    eventually("all requests at a server", || (arrived() >= sent).then_some(()));
+}
+
 #[test]
 fn limits_hold_as_haproxys() {
     play(&[
@@ -70,17 +76,13 @@ fn limits_hold_as_haproxys() {
         .file(&[ONE_AT_A_TIME, ("timeout queue 1m", "timeout queue 300ms")]),
         scenario("a full server hands its share to the others", |stage| {
             let (open, come) = latched(stage);
-            let wait_arrived = |sent: usize| {
-                let arrived = || come.load(SeqCst) + stage.servers[1].seen().len();
-                eventually("all requests at a server", || (arrived() >= sent).then_some(()));
-            };
 
             // The first request may go to the second server.
             let mut held = vec![];
             while come.load(SeqCst) == 0 {
                 held.push(stage.connect());
                 held.last_mut().unwrap().send(&get("/1"));
-                wait_arrived(held.len());
+                wait_arrived(stage, &come, held.len());
             }
 
             let clients: Vec<_> = (0..4)
@@ -91,7 +93,7 @@ fn limits_hold_as_haproxys() {
                 })
                 .collect();
             stage.wait_field("FRONTEND", "req_tot", &(4 + held.len()).to_string());
-            wait_arrived(4 + held.len());
+            wait_arrived(stage, &come, 4 + held.len());
 
             stage.fact(format!("at the full one: {}", come.load(SeqCst)));
             open.store(true, SeqCst);
@@ -175,10 +177,7 @@ fn limits_hold_as_haproxys() {
                 let mut talk = stage.connect();
                 talk.send(&get("/held"));
                 held.push(talk);
-                let n = held.len();
-                eventually("it came", || {
-                    (come.load(SeqCst) + stage.servers[1].seen().len() >= n).then_some(())
-                });
+                wait_arrived(stage, &come, held.len());
                 stage.wait_field("alertmanager2", "scur", "0");
             }
             let before = stage.servers[1].seen().len();
@@ -186,10 +185,7 @@ fn limits_hold_as_haproxys() {
                 let mut talk = stage.connect();
                 talk.send(&get("/n"));
                 held.push(talk);
-                let n = held.len();
-                eventually("it came", || {
-                    (come.load(SeqCst) + stage.servers[1].seen().len() >= n).then_some(())
-                });
+                wait_arrived(stage, &come, held.len());
                 stage.wait_field("alertmanager2", "scur", "0");
             }
             stage.fact(format!(
