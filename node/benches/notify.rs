@@ -35,7 +35,7 @@ fn main() {
     let storage_path = directory.path().join("data");
     let mut options = Options { config_file, storage_path, ..Options::default() };
     options.cluster.listen.clear();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().unwrap().port();
     let stop = CancellationToken::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -73,7 +73,7 @@ fn cpu_us() -> u64 {
 
 /// A webhook that answers 200; its port.
 fn sink(heard: &Arc<AtomicUsize>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().unwrap().port();
     let heard = Arc::clone(heard);
     std::thread::spawn(move || {

@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn each_line_is_a_datagram() {
-        let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let server = UdpSocket::bind(tocsin_testkit::free_address()).unwrap();
         let to = LogTo::Udp(server.local_addr().unwrap().to_string());
         let (sink, writer) = Sink::open(&[log(to)], Arc::default()).unwrap();
         sink.write(0, b"one\ntwo\n".to_vec());
@@ -315,7 +315,7 @@ mod tests {
         assert_eq!(lost.lines(), 2);
         // The system reports a missing server only when the next message is sent.
         let bind = |address: &str| UdpSocket::bind(address).unwrap();
-        let address = bind("127.0.0.1:0").local_addr().unwrap().to_string();
+        let address = tocsin_testkit::free_address().to_string();
         let mut output = LogOutput::open(&LogTo::Udp(address.clone())).unwrap();
         output.write(b"one\n", &Losses::default());
         let server = bind(&address);

@@ -77,12 +77,13 @@ mod tests {
     #[test]
     fn a_server_without_an_address_is_resolved_again() {
         assert!(!Syslog::new("nowhere.invalid:1").send(b"lost"));
-        let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let server = UdpSocket::bind(tocsin_testkit::free_address()).unwrap();
         let address = server.local_addr().unwrap().to_string();
         let mut syslog = Syslog { address, socket: None, tried: None, found: None };
-        while !syslog.send(b"here") {
-            std::thread::yield_now();
-        }
+        let limit = std::time::Duration::from_secs(15);
+        tocsin_testkit::eventually("it is resolved", limit, || syslog.send(b"here").then_some(()));
+
+        server.set_read_timeout(Some(limit)).unwrap();
         let mut space = [0; 8];
         assert_eq!(server.recv(&mut space).unwrap(), 4);
     }

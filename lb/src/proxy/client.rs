@@ -292,7 +292,7 @@ mod tests {
 
     /// A server that answers everything, after a moment in which others run.
     async fn server() -> SocketAddr {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
@@ -353,9 +353,7 @@ mod tests {
                 Some("200"),
                 "before {why:?}"
             );
-            while !registered.watch.is_idle() {
-                tokio::task::yield_now().await;
-            }
+            tocsin_testkit::until("the client is idle", || registered.watch.is_idle()).await;
             registered.watch.fire(why);
         }
     }

@@ -213,7 +213,7 @@ mod tests {
         let socket = |owner, name: Option<&str>| InheritedSocket {
             owner,
             name: name.map(str::to_owned),
-            listener: TcpListener::bind("127.0.0.1:0").unwrap(),
+            listener: tocsin_testkit::listener(),
         };
         let owner = |bind: &str| Owner { frontend: Some("f".into()), bind: bind.to_owned() };
         let named = socket(None, Some("f"));

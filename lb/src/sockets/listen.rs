@@ -202,7 +202,7 @@ mod tests {
     /// As in HAProxy.
     #[test]
     fn one_port_can_be_bound_at_different_addresses() {
-        let port = std::net::TcpListener::bind("[::]:0").unwrap().local_addr().unwrap().port();
+        let port = tocsin_testkit::free_port();
         for two in [["*", "[::]"], ["[::]", "*"], ["127.0.0.1", "[::]"], ["*", "127.0.0.1"]] {
             let two = two.map(|host| format!("{host}:{port}"));
             assert_eq!(bind(&[&two[0], &two[1]]).unwrap().len(), 4, "{two:?}");

@@ -65,7 +65,7 @@ fn a_frozen_server_costs_one_try() {
     let fakes = [Fake::new(|_| Act::Hang), Fake::new(|_| ok("{}"))];
     let mut config = config(&fakes.each_ref().map(|f| f.address));
     config.backends[0].alerts.try_timeout = SHORT;
-    let lb = Lb::start(config);
+    let lb = Lb::start(without_long_timeouts(config));
     for _ in 0..2 {
         let began = Instant::now();
         assert_eq!(lb.post("/api/v1/alerts", "[]").status, 200);
@@ -92,9 +92,10 @@ fn who_was_slow_once_is_asked_when_the_others_have_failed() {
     // No check passes meanwhile.
     config.backends[0].check.interval = Duration::from_secs(3600);
     let lb = Lb::start(config);
-    while slow.load(SeqCst) {
+    eventually("the slow server gets a post", || {
         assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
-    }
+        (!slow.load(SeqCst)).then_some(())
+    });
     ill.store(true, SeqCst);
     let reply = lb.post("/api/v2/alerts", "[]");
     assert_eq!((reply.status, reply.body.as_str()), (200, "late"));
@@ -207,7 +208,7 @@ fn foreign_nodes_all_get_every_post_and_the_best_answer_is_told() {
     ];
     let mut config = config(&fakes.each_ref().map(|f| f.address));
     config.backends[0].alerts.mode = AlertMode::Fanout;
-    let lb = Lb::start(config);
+    let lb = Lb::start(without_long_timeouts(config));
     let mut talk = lb.connect();
     for n in 1..=2 {
         let began = Instant::now();

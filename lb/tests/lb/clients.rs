@@ -53,7 +53,8 @@ impl Served {
 /// What Debian's exporter makes of the CSV at `uri`.
 fn exported(uri: &str) -> String {
     let mut child = Command::new("prometheus-haproxy-exporter")
-        .args(["--web.listen-address=127.0.0.1:0", &format!("--haproxy.scrape-uri={uri}")])
+        .arg(format!("--web.listen-address={}", free_address()))
+        .arg(format!("--haproxy.scrape-uri={uri}"))
         .stderr(Stdio::piped())
         .spawn()
         .expect("prometheus-haproxy-exporter is installed");

@@ -1,7 +1,6 @@
 //! Copies of posts to a server that does not respond.
 
 use std::io::{ErrorKind, Read as _};
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
@@ -11,7 +10,7 @@ use tocsin_lb::config::{AlertMode, Config};
 use crate::harness::*;
 use crate::waiting::patient;
 
-const POSTS: usize = 20;
+const POSTS: usize = 40;
 
 /// No health check ends a server's time as unresponsive.
 fn fanout(fakes: &[&Fake]) -> Config {
@@ -21,7 +20,7 @@ fn fanout(fakes: &[&Fake]) -> Config {
     config
 }
 
-/// A second for each post would take four times as long as this function allows.
+/// A second for each post would take twice as long as this function allows.
 #[track_caller]
 fn post_quickly(lb: &Lb, status: u16) {
     let began = Instant::now();
@@ -92,7 +91,7 @@ fn any_response_restores_the_waiting() {
 
 #[test]
 fn a_copy_that_is_not_awaited_keeps_its_second_and_is_then_reset() {
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = tocsin_testkit::listener();
     let working = Fake::new(|_| ok(""));
     let mut config = fanout(&[&working, &working]);
     config.backends[0].servers[0].address = silent.local_addr().unwrap().to_string();

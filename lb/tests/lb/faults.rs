@@ -83,8 +83,8 @@ fn states_pass_in_haproxys_order() {
 #[test]
 fn a_refusing_server_costs_a_redispatch_and_nobody_is_503() {
     let fake = Fake::new(|_| ok("x"));
-    let gone = Port::reserve();
-    let mut config = config(&[gone.address, fake.address]);
+    let gone = free_address();
+    let mut config = config(&[gone, fake.address]);
     config.backends[0].check.init = tocsin_lb::config::InitialHealth::FullyUp;
     let lb = Lb::start(config);
     for _ in 0..4 {
@@ -102,8 +102,8 @@ fn a_refusing_server_costs_a_redispatch_and_nobody_is_503() {
 
 #[test]
 fn all_down_is_503_at_once() {
-    let gone = Port::reserve();
-    let lb = Lb::start(fast_checks(&[gone.address]));
+    let gone = free_address();
+    let lb = Lb::start(without_long_timeouts(fast_checks(&[gone])));
     eventually("it is down", || (lb.field("n1", "status") == "DOWN").then_some(()));
     let mut talk = lb.connect();
     let began = Instant::now();
@@ -133,16 +133,17 @@ fn all_down_is_503_at_once() {
 fn a_black_hole_costs_one_short_try() {
     // A listener whose backlog is full answers no further connection.
     let hole = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
-    hole.bind(&"127.0.0.1:0".parse::<std::net::SocketAddr>().unwrap().into()).unwrap();
+    let address = free_address();
+    hole.set_reuse_address(true).unwrap();
+    hole.bind(&address.into()).unwrap();
     hole.listen(0).unwrap();
-    let address = hole.local_addr().unwrap().as_socket().unwrap();
     let fill: Vec<_> = (0..4)
         .filter_map(|_| {
             std::net::TcpStream::connect_timeout(&address, Duration::from_millis(200)).ok()
         })
         .collect();
     let fake = Fake::new(|_| ok("x"));
-    let lb = Lb::start(config(&[address, fake.address]));
+    let lb = Lb::start(without_long_timeouts(config(&[address, fake.address])));
     for ask in [|lb: &Lb| lb.get("/"), |lb: &Lb| lb.post("/api/v2/alerts", "[]")] {
         for _ in 0..2 {
             let began = Instant::now();

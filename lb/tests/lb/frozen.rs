@@ -17,7 +17,7 @@ const ONE_TRY: Duration = Duration::from_millis(1900);
 
 /// A server in a process of its own, which can be stopped as a whole: it says its port, then each body that it has taken.
 const SERVER: &str = r#"
-import http.server, os
+import http.server, os, sys
 class Node(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     def answer(self):
@@ -31,7 +31,7 @@ class Node(http.server.BaseHTTPRequestHandler):
         self.answer()
     def log_message(self, *_):
         pass
-server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Node)
+server = http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Node)
 print(server.server_address[1], flush=True)
 server.serve_forever()
 "#;
@@ -47,7 +47,7 @@ impl Node {
     fn start() -> Self {
         use std::io::{BufRead, BufReader};
         let mut child = Command::new("python3")
-            .args(["-c", SERVER])
+            .args(["-c", SERVER, &tocsin_testkit::free_port().to_string()])
             .stdout(Stdio::piped())
             .spawn()
             .expect("python3 is installed");
@@ -91,10 +91,10 @@ impl BlackHole {
             Some(socket2::Protocol::TCP),
         )
         .unwrap();
-        let any: std::net::SocketAddr = "127.0.0.1:0".parse().unwrap();
-        listener.bind(&any.into()).unwrap();
+        let address = free_address();
+        listener.set_reuse_address(true).unwrap();
+        listener.bind(&address.into()).unwrap();
         listener.listen(0).unwrap();
-        let address = listener.local_addr().unwrap().as_socket().unwrap();
         let connect =
             || std::net::TcpStream::connect_timeout(&address, Duration::from_millis(300)).ok();
         let fill = std::iter::from_fn(connect).collect();
@@ -158,7 +158,8 @@ fn a_frozen_node_costs_a_post_one_try() {
     let fakes = [Fake::new(|_| ok("{}")), Fake::new(|_| ok("{}"))];
     let node = Node::start();
     let frozen = std::net::SocketAddr::from(([127, 0, 0, 1], node.port));
-    let lb = Lb::start(config(&[fakes[0].address, frozen, fakes[1].address]));
+    let config = config(&[fakes[0].address, frozen, fakes[1].address]);
+    let lb = Lb::start(without_long_timeouts(config));
     check(&post_all(&lb, || node.freeze()));
     check_kept(|| {
         let mut all = bodies(&fakes);
@@ -171,7 +172,8 @@ fn a_frozen_node_costs_a_post_one_try() {
 fn a_node_that_cannot_be_reached_costs_a_post_one_try() {
     let fakes = [Fake::new(|_| ok("{}")), Fake::new(|_| ok("{}"))];
     let hole = BlackHole::new();
-    let lb = Lb::start(config(&[fakes[0].address, hole.address, fakes[1].address]));
+    let config = config(&[fakes[0].address, hole.address, fakes[1].address]);
+    let lb = Lb::start(without_long_timeouts(config));
     check(&post_all(&lb, || {}));
     check_kept(|| bodies(&fakes));
 }

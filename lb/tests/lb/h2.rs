@@ -179,7 +179,10 @@ fn many_streams_share_a_connection() {
 #[test]
 fn an_idle_connection_gives_way_to_who_waits() {
     let fake = Fake::new(|_| ok("x"));
-    let s = secure(&[&fake], |config| config.frontends[0].maxconn = 1);
+    let s = secure(&[&fake], |config| {
+        *config = without_long_timeouts(config.clone());
+        config.frontends[0].maxconn = 1;
+    });
     run(async {
         let _idle = Raw::connect(&s, &[]).await;
         tokio::time::timeout(SOON, streams(&s, 1)).await.expect("it gives way").unwrap();
@@ -240,7 +243,7 @@ fn get() -> Vec<u8> {
 #[test]
 fn a_new_connection_is_not_sent_away_during_the_shutdown_delay() {
     let fake = Fake::new(|_| ok("x"));
-    let s = secure(&[&fake], |config| config.frontends[0].shutdown_delay = SOON * 2);
+    let s = secure(&[&fake], |config| config.frontends[0].shutdown_delay = SOON / 2);
 
     s.lb.stop();
     eventually("the delay has begun", || {

@@ -1,33 +1,26 @@
 //! A balancer on free ports, servers that do as they are told, and a client that sees every byte.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::SeqCst};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tocsin_lb::config::{AlertMode, Config, LogTo, ServerOptions};
 use tocsin_lb::{Flags, LbError, Listeners, serve, serve_flags};
-pub(crate) use tocsin_testkit::{Port, under_load};
+pub(crate) use tocsin_testkit::{free_address, under_load, with_allowance};
 use tokio_util::sync::CancellationToken;
 
-/// Longest wait for anything in these tests.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-/// Less than any limit that would end a wait in another way, and more than a busy machine adds to a shorter one.
-pub(crate) const SOON: Duration = Duration::from_secs(5);
+/// The longest wait for anything in these tests, on an idle machine.
+const IDLE_PATIENCE: Duration = Duration::from_secs(15);
+pub(crate) const PATIENCE: Duration = with_allowance(IDLE_PATIENCE);
+/// The bound for a request that waits for a few seconds at most. Use it [`without_long_timeouts`].
+pub(crate) const SOON: Duration = with_allowance(Duration::from_secs(5));
+/// A timeout that no test reaches.
+pub(crate) const NEVER: Duration = Duration::from_secs(3600);
 /// A limit that one request is to reach and another is not, also on a busy machine.
 pub(crate) const SHORT: Duration = Duration::from_secs(2);
-
-/// Returns a loopback address that no other listener of this program uses.
-///
-/// Other tests still send to ports that they have released. On 127.0.0.1, the kernel may give such
-/// a port to a new listener, which then counts those requests.
-pub(crate) fn unshared_host() -> Ipv4Addr {
-    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
-
-    Ipv4Addr::from_bits(NEXT.fetch_add(1, SeqCst))
-}
 
 /// What a server does with a request.
 #[derive(Clone, Debug)]
@@ -99,8 +92,6 @@ pub(crate) struct Fake {
     seen: Arc<Mutex<Vec<Seen>>>,
     stop: Arc<AtomicBool>,
     connections: Connections,
-    /// Stays its own while it is dead.
-    _port: Port,
 }
 
 /// Connections of a server by number; a reset takes its own out, so that none is left open.
@@ -108,10 +99,16 @@ type Connections = Arc<Mutex<Vec<(usize, TcpStream)>>>;
 
 impl Fake {
     pub(crate) fn new(behaviour: impl Fn(&Seen) -> Act + Send + Sync + 'static) -> Self {
-        let port = Port::reserve_on(unshared_host());
-        let listener = TcpListener::bind(port.address).unwrap();
+        Self::at(free_address(), behaviour)
+    }
+
+    pub(crate) fn at(
+        address: SocketAddr,
+        behaviour: impl Fn(&Seen) -> Act + Send + Sync + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind(address).unwrap();
         let fake = Fake {
-            address: port.address,
+            address,
             healthy: Arc::new(AtomicBool::new(true)),
             check: Arc::default(),
             check_header: Arc::default(),
@@ -121,7 +118,6 @@ impl Fake {
             seen: Arc::default(),
             stop: Arc::default(),
             connections: Arc::default(),
-            _port: port,
         };
         fake.accept(listener, Arc::new(Box::new(behaviour)));
         fake
@@ -358,6 +354,15 @@ pub(crate) fn config(servers: &[SocketAddr]) -> Config {
     config
 }
 
+/// Removes the timeouts that would end a wrong wait before [`SOON`].
+pub(crate) fn without_long_timeouts(mut config: Config) -> Config {
+    config.frontends[0].timeouts.http_request = NEVER;
+    config.frontends[0].timeouts.http_keep_alive = NEVER;
+    config.backends[0].timeouts.connect = NEVER;
+    config.backends[0].alerts.deadline = NEVER;
+    config
+}
+
 impl Lb {
     pub(crate) fn start(mut config: Config) -> Self {
         let log = tempfile::NamedTempFile::new().unwrap();
@@ -383,7 +388,7 @@ impl Lb {
         let mut at = 0;
         let mut listeners = Listeners::default();
         let mut bind = |count: usize| {
-            let listener = TcpListener::bind((unshared_host(), 0)).unwrap();
+            let listener = tocsin_testkit::listener();
             let address = listener.local_addr().unwrap();
             listeners.0.push((at, listener));
             at += count;
@@ -566,6 +571,7 @@ impl RawClient {
 pub(crate) fn say(path: &std::path::Path, command: &str) -> String {
     let connect = || std::os::unix::net::UnixStream::connect(path).ok();
     let mut stream = eventually("the socket", connect);
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(format!("{command}\n").as_bytes()).unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -574,15 +580,8 @@ pub(crate) fn say(path: &std::path::Path, command: &str) -> String {
 
 /// Waits until `look` finds something.
 #[track_caller]
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + PATIENCE;
-    while Instant::now() < until {
-        if let Some(found) = look() {
-            return found;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    panic!("never came: {what}");
+pub(crate) fn eventually<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
+    tocsin_testkit::eventually(what, IDLE_PATIENCE, look)
 }
 
 /// Counts across threads.

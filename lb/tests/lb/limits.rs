@@ -246,8 +246,8 @@ fn a_waiting_client_of_a_removed_address_is_not_served_by_the_rules_of_another()
     let (_lb, [mut first, mut second]) = full(directory.path(), &fake);
     let path = directory.path().join("lb.yml");
     let text = std::fs::read_to_string(&path).unwrap();
-    let port = Port::reserve();
-    std::fs::write(&path, text.replace("'127.0.0.1:2'", &format!("'{}'", port.address))).unwrap();
+    let address = free_address();
+    std::fs::write(&path, text.replace("'127.0.0.1:2'", &format!("'{address}'"))).unwrap();
     assert_eq!(say(&directory.path().join("s"), "reload"), "Success=1\n\n");
     gate.store(1, SeqCst);
     assert_eq!(first.reply(false).status, 200);
@@ -291,7 +291,7 @@ fn clients_without_a_request_give_way_to_those_who_wait() {
     let fake = Fake::new(|_| ok("x"));
     let mut config = config(&[fake.address]);
     config.frontends[0].maxconn = 3;
-    let lb = Lb::start(config);
+    let lb = Lb::start(without_long_timeouts(config));
     let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
     let mut silent = lb.connect();
     let mut slow = lb.connect();

@@ -90,8 +90,8 @@ fn a_server_that_stays_is_known_after_a_reload() {
     eventually("it is down", || (lb.field("b", "status") == "DOWN").then_some(()));
     // No check can find it out anew.
     file.say("disable health b/b");
-    let other = Fake::new(|_| ok("other"));
-    let moved = other.address;
+    let moved = ([127, 0, 0, 2], tocsin_testkit::free_port()).into();
+    let _other = Fake::at(moved, |_| ok("other"));
     let said = file.say(&format!("set server b/c addr {} port {}", moved.ip(), moved.port()));
     assert!(said.contains("IP changed from"), "{said}");
 
@@ -149,8 +149,7 @@ fn a_frontend_that_was_shut_down_serves_again_after_a_reload() {
 fn addresses_logs_and_the_socket_change_in_the_running_process() {
     let file = File { directory: tempfile::tempdir().unwrap() };
     let fake = Fake::new(|_| ok("1"));
-    let ports = [Port::reserve(), Port::reserve()];
-    let [first, second] = ports.each_ref().map(|port| port.address);
+    let [first, second] = [free_address(), free_address()];
     let front = |binds: &str, more: &str| {
         format!(
             "frontends: [{{name: f, bind: [{binds}]}}]\n{more}stats: {{bind: ['127.0.0.1:0']}}\n"

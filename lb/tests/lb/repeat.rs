@@ -108,9 +108,9 @@ fn malformed_answers_and_requests_are_shown() {
 
 #[test]
 fn without_redispatch_a_request_stays_with_its_server() {
-    let gone = Port::reserve();
+    let gone = free_address();
     let fake = Fake::new(|_| ok("x"));
-    let mut config = config(&[gone.address, fake.address]);
+    let mut config = config(&[gone, fake.address]);
     config.backends[0].redispatch = false;
     config.backends[0].retries = 1;
     config.backends[0].timeouts.connect = Duration::from_millis(100);

@@ -1,7 +1,7 @@
 //! Responses that come early, late or never end, and clients that close their side.
 
 use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpListener};
+use std::net::Shutdown;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
@@ -112,7 +112,7 @@ fn an_event_stream_holds_neither_a_slot_nor_the_stop() {
 
 #[test]
 fn an_early_success_does_not_cut_off_the_upload() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = tocsin_testkit::listener();
     let mut config = config(&[listener.local_addr().unwrap()]);
     config.backends[0].servers[0].check = false;
     let server = std::thread::spawn(move || {

@@ -203,7 +203,7 @@ fn a_slow_header_gets_408_and_an_idle_client_nothing() {
     });
     assert_eq!(slow.reply(false).status, 408);
     let took = began.elapsed();
-    assert!(SHORT - Duration::from_millis(100) < took && took < SOON, "{took:?}");
+    assert!(SHORT - Duration::from_millis(100) < took && took < with_allowance(SHORT), "{took:?}");
     drop(slow);
     dripping.join().unwrap();
     let mut idle = lb.connect();

@@ -1,7 +1,6 @@
 //! Posts of alerts that wait for a server, and attempts that the balancer abandons.
 
 use std::io::{ErrorKind, Read as _};
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
@@ -11,7 +10,6 @@ use tocsin_lb::config::{AlertMode, Config};
 use crate::harness::*;
 
 const MODES: [AlertMode; 2] = [AlertMode::Balance, AlertMode::Fanout];
-const NEVER: Duration = Duration::from_secs(3_600);
 
 /// Only the first check runs, and no deadline passes.
 pub(crate) fn patient(fakes: &[&Fake]) -> Config {
@@ -244,7 +242,7 @@ fn waiting_posts_drain_through_a_server_with_one_connection() {
 #[test]
 fn an_abandoned_attempt_is_reset() {
     for mode in MODES {
-        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let silent = tocsin_testkit::listener();
         let working = Fake::new(|_| ok(""));
         let mut config = config(&[silent.local_addr().unwrap(), working.address]);
         config.backends[0].servers[0].check = false;

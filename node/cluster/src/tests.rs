@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tocsin_service::clock::{Clock, SystemClock};
-use tocsin_testkit::Port;
+use tocsin_testkit::{free_address, until};
 use tokio_util::sync::CancellationToken;
 
 use crate::base::record::kind;
@@ -26,7 +26,7 @@ struct Proxy {
 
 impl Proxy {
     async fn to(target: &str) -> Self {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let address = listener.local_addr().unwrap().to_string();
         let (cut, target) = (tokio::sync::watch::Sender::new(false), target.to_owned());
         let stop = CancellationToken::new();
@@ -86,10 +86,8 @@ struct Node {
 fn options(name: &str, peers: &[&Node]) -> Options {
     Options {
         name: name.into(),
-        listen: "127.0.0.1:0".into(),
+        listen: free_address().to_string(),
         peers: peers.iter().map(|node| node.cluster.view().address.clone()).collect(),
-        // The test that runs beside this one may get a port that nodes of this one still dial.
-        label: std::thread::current().name().unwrap().into(),
         // Nothing must time out on a busy machine.
         claim_wait: LIMIT,
         write_timeout: LIMIT,
@@ -145,22 +143,13 @@ impl Node {
     }
 
     async fn gets(&self, key: &str) {
-        eventually(&format!("{key} on {}", self.cluster.name()), || self.has(key)).await;
+        until(&format!("{key} on {}", self.cluster.name()), || self.has(key)).await;
     }
 
     fn state_of(&self, name: &str) -> Option<MemberState> {
         let view = self.cluster.view();
         view.members.iter().find(|member| member.name == name).map(|member| member.state)
     }
-}
-
-async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let waited = tokio::time::timeout(LIMIT, async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    });
-    assert!(waited.await.is_ok(), "never: {what}");
 }
 
 fn draft(key: &str) -> Draft {
@@ -207,7 +196,7 @@ async fn a_joining_node_knows_the_first_of_two_starts_in_a_row() {
 
 #[tokio::test]
 async fn the_own_address_is_known_at_once() {
-    let a = start(options("a", &[])).await;
+    let a = start(Options { listen: "127.0.0.1:0".into(), ..options("a", &[]) }).await;
     let view = a.cluster.view();
     assert_eq!(view.members.len(), 1);
     assert_eq!(view.members[0].address, view.address);
@@ -377,7 +366,7 @@ async fn nodes_with_other_labels_or_secrets_stay_apart() {
     for node in [a, b] {
         let is_counted =
             || node.count("tocsin_cluster_rejects_total{code=\"unauthorised\"}") > Some(0);
-        eventually("the stranger is counted", is_counted).await;
+        until("the stranger is counted", is_counted).await;
     }
 }
 
@@ -403,8 +392,7 @@ fn probe_fast(options: Options) -> Options {
 /// Two nodes that reach each other only through proxies.
 async fn two_behind_proxies(shape: impl Fn(Options) -> Options) -> ([Node; 2], [Proxy; 2]) {
     // The ports must be known before the proxies, the proxies before the nodes advertise them.
-    let reserved = [Port::reserve(), Port::reserve()];
-    let ports = reserved.each_ref().map(|port| port.address.to_string());
+    let ports = [free_address(), free_address()].map(|address| address.to_string());
     let proxies = [Proxy::to(&ports[0]).await, Proxy::to(&ports[1]).await];
     let node = |name: &str, own: usize, other: usize| {
         shape(Options {

@@ -238,7 +238,7 @@ mod tests {
 
         let mut read = Vec::new();
         while !read.ends_with(b"audit\n") {
-            let chunk = reader.recv().unwrap();
+            let chunk = reader.recv_timeout(Duration::from_secs(60)).unwrap();
             assert!(chunk.len() <= WRITE_MAX_BYTES && chunk.ends_with(b"\n"));
             read.extend(chunk);
         }

@@ -373,7 +373,7 @@ mod tests {
 
     use http_body_util::Full;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::net::TcpStream;
 
     use super::{Connections, Material, Version};
     use crate::client::{Deny, Proxies, report};
@@ -613,7 +613,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_replaced() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let connections = connections(&ProxyConfig::default(), &[], &Arc::default());
         let (first, mut stream) = tokio::join!(post(&connections, &url), async {
@@ -632,7 +632,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_may_have_arrived_is_not_sent_again() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let connections = connections(&ProxyConfig::default(), &[], &Arc::default());
         let server = tokio::spawn(async move {
@@ -660,7 +660,7 @@ mod tests {
 
     impl Socks {
         async fn start(server: &Server) -> Self {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let listener = tocsin_testkit::async_listener().await;
             let place = listener.local_addr().unwrap().to_string();
             let to = server.url("").replace("http://", "");
             let asked = Arc::<Mutex<Vec<String>>>::default();

@@ -209,7 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_notices_that_the_other_end_has_gone() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let port = listener.local_addr().unwrap().port();
         let stream = Deny::default()
             .connect(&Resolver::default(), "127.0.0.1", port, Duration::from_secs(5))

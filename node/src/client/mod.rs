@@ -749,7 +749,7 @@ mod tests {
         let mut tls = authority("127.0.0.1", false).server;
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let url = format!("https://{}/", listener.local_addr().unwrap());
         let (versions, mut seen) = tokio::sync::mpsc::channel(1);
         tokio::spawn(async move {
@@ -781,7 +781,7 @@ mod tests {
         let mut tls = authority("127.0.0.1", false).server;
         tls.alpn_protocols = vec![b"h2".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let url = format!("https://{}/", listener.local_addr().unwrap());
         let server = tokio::spawn(async move {
             let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();

@@ -62,7 +62,11 @@ async fn metrics(
     };
     let with_tls = options.cluster.tls_config.is_some();
     let cluster = tocsin_cluster::Options {
-        listen: if has_network { "127.0.0.1:0".into() } else { String::new() },
+        listen: if has_network {
+            tocsin_testkit::free_address().to_string()
+        } else {
+            String::new()
+        },
         trust: if with_tls { Trust::Certificates(certificates.into()) } else { Trust::Anyone },
         ..tocsin_cluster::Options::default()
     };

@@ -57,7 +57,6 @@ impl Sequence {
 
 /// One sequence is found again by it and its number.
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
-const SEQUENCES: usize = 300;
 
 const UNKNOWN: &str = "11111111-2222-4333-8444-555555555555";
 
@@ -741,33 +740,51 @@ impl Pair {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_hundred_sequences_of_requests_get_the_same_answers_level_2() {
+/// Sends seeded sequences of requests to both servers. Returns how often each row was compared.
+async fn compare_sequences(count: usize) -> BTreeMap<String, usize> {
     // 0.25 knows only the classic names and matchers.
     let node = Node::start(CONFIG, |options, _| options.features.classic_mode = true).await;
     let (ids, seen, rows) = Default::default();
     let mut pair = Pair { upstream: Alertmanager::start(CONFIG), node, ids, seen, rows };
-    for number in 0..SEQUENCES {
+
+    for number in 0..count {
         let mut sequence = Sequence::new(number, &pair.ids);
         for step in 0..6 + sequence.dice.below(9) {
             let asked = request(&mut sequence, &pair.ids);
             pair.compare(&asked, &format!("sequence {number}, request {step}")).await;
         }
     }
-    println!("answers compared, by status, method, path and reason:");
+
+    println!("responses compared, by status, method, path and reason:");
     pair.rows.iter().for_each(|(row, count)| println!("{count:5}  {row}"));
-    println!("{} in {SEQUENCES} sequences", pair.rows.values().sum::<usize>());
     println!("differences met: {:?}", pair.seen);
-    let missed: Vec<&str> = ROWS.lines().filter(|row| !pair.rows.contains_key(*row)).collect();
-    assert!(missed.is_empty(), "never compared: {missed:#?}");
+
     pair.node.stop().await;
+    pair.rows
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn twenty_sequences_of_requests_get_the_same_answers() {
+    let rows = compare_sequences(20).await;
+
+    for list in ["alerts", "alerts/groups", "silences"] {
+        assert!(rows.contains_key(&format!("200 GET /api/v2/{list}")), "{list} is not compared");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_hundred_sequences_of_requests_get_the_same_answers_level_2() {
+    let rows = compare_sequences(300).await;
+
+    let missed: Vec<&str> = ROWS.lines().filter(|row| !rows.contains_key(*row)).collect();
+    assert!(missed.is_empty(), "never compared: {missed:#?}");
 }
 
 /// Whatever a balancer in front asks for to see whether a node is well, the answer is as good as it was.
 #[tokio::test]
 async fn health_checks_that_pass_at_upstream_pass_here() {
     let (upstream, node) = (Alertmanager::start(CONFIG), Node::plain().await);
-    while get("/-/ready").to(node.address).await.status != 200 {}
+    get("/-/ready").until(node.address, |response| response.status == 200).await;
     for method in ["OPTIONS", "HEAD", "GET"] {
         for path in ["*", "/", "/-/healthy", "/-/ready", "/metrics", "/api/v2/status", "/any"] {
             let asked = ask(method, path);

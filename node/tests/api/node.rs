@@ -1,10 +1,6 @@
 //! A node in this process.
 
-use std::{
-    net::{SocketAddr, TcpListener},
-    path::Path,
-    sync::Arc,
-};
+use std::{net::SocketAddr, path::Path, sync::Arc};
 
 use tocsin_node::Options;
 use tocsin_service::clock::SystemClock;
@@ -52,7 +48,7 @@ impl Node {
         };
         options.cluster.listen.clear();
         change(&mut options, folder.path());
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = tocsin_testkit::listener();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
         let run = tocsin_node::run(options, vec![listener], Arc::new(SystemClock), stop.clone());

@@ -131,11 +131,11 @@ async fn health_readiness_reload_and_pages() {
     let node = Node::plain().await;
     check(&get("/-/healthy").to(node.address).await, 200, "OK");
     check(&ask("HEAD", "/-/healthy").to(node.address).await, 200, "");
-    let mut ready = get("/-/ready").to(node.address).await;
-    while ready.status == 503 {
-        assert!(ready.body.starts_with("not ready: "), "{ready:?}");
-        ready = get("/-/ready").to(node.address).await;
-    }
+    let is_ready = |response: &Answer| {
+        assert!(response.status != 503 || response.body.starts_with("not ready: "), "{response:?}");
+        response.status != 503
+    };
+    let ready = get("/-/ready").until(node.address, is_ready).await;
     check(&ready, 200, "OK");
     check(&ask("POST", "/-/reload").to(node.address).await, 200, "");
     std::fs::write(node.folder.path().join("alertmanager.yml"), "route: {receiver: nope}\n")
@@ -377,14 +377,12 @@ async fn gets_are_limited_and_probes_are_not() {
     check(&second, 503, said);
     assert_eq!(get("/-/healthy").to(node.address).await.status, 200);
     assert_eq!(post("/api/v2/alerts", "[]").to(node.address).await.status, 200);
-    let mut third = get("/metrics").to(node.address).await;
-    while third.status == 503 {
-        third = get("/metrics").to(node.address).await;
-    }
+    let third = get("/metrics").until(node.address, |response| response.status != 503).await;
     // The slow client gave up its place, and not its answer.
     let mut rest = Vec::new();
     while !rest.ends_with(b"]\n\r\n0\r\n\r\n") {
-        assert!(tokio::io::AsyncReadExt::read_buf(&mut slow, &mut rest).await.unwrap() > 0);
+        let read = tokio::io::AsyncReadExt::read_buf(&mut slow, &mut rest);
+        assert!(tocsin_testkit::within_limit("the rest of the response", read).await.unwrap() > 0);
     }
     assert!(
         third
@@ -482,7 +480,7 @@ async fn every_path_of_v1_tells_listed_sites_what_they_may_ask() {
 /// A node that waits for a peer which does not answer.
 async fn settling(timeout_ms: u64) -> Node {
     Node::start(CONFIG, |options, _| {
-        options.cluster.listen = "127.0.0.1:0".to_owned();
+        options.cluster.listen = tocsin_testkit::free_address().to_string();
         options.cluster.peers = vec!["127.0.0.1:1".to_owned()];
         options.web_timeout = std::time::Duration::from_millis(timeout_ms);
     })

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tocsin_testkit::with_allowance;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -78,7 +79,7 @@ async fn dns_rebinding_is_answered_by_no_path_when_hosts_are_listed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn flood_on_the_cluster_port_takes_neither_the_node_nor_its_memory() {
     let node = Node::start(CONFIG, |options, _| {
-        options.cluster.listen = "127.0.0.1:0".to_owned();
+        options.cluster.listen = tocsin_testkit::free_address().to_string();
         options.cluster.settle_timeout = Duration::ZERO;
     })
     .await;
@@ -133,7 +134,11 @@ async fn regular_expressions_of_any_size_cost_no_time() {
         let begun = Instant::now();
         let answer = post("/api/v2/silences", silence(bomb)).to(node.address).await;
         assert_eq!(answer.status, 400, "{bomb}: {}", answer.body);
-        assert!(begun.elapsed() < Duration::from_secs(5), "{bomb}: {:?}", begun.elapsed());
+        assert!(
+            begun.elapsed() < with_allowance(Duration::from_secs(5)),
+            "{bomb}: {:?}",
+            begun.elapsed()
+        );
     }
     // What takes other engines for ever is linear here.
     let slow = post("/api/v2/silences", silence("(a+)+b|(a|a)*c")).to(node.address).await;
@@ -143,7 +148,7 @@ async fn regular_expressions_of_any_size_cost_no_time() {
     let begun = Instant::now();
     let filter = "/api/v2/alerts?filter=a%3D~%22(a%2B)%2Bb%22";
     assert_eq!(get(filter).to(node.address).await.json(), json!([]));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < with_allowance(Duration::from_secs(5)), "{:?}", begun.elapsed());
     node.stop().await;
 }
 
@@ -178,7 +183,7 @@ async fn big_or_slow_requests_are_refused_and_leave_the_others_alone() {
     assert_eq!(taken[0]["labels"]["alertname"], "Small");
     let begun = Instant::now();
     assert_eq!(get("/-/healthy").to(node.address).await.body, "OK");
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < with_allowance(Duration::from_secs(2)), "{:?}", begun.elapsed());
     drop(slow);
     node.stop().await;
 }

@@ -6,7 +6,6 @@ use std::{
     io::Read as _,
     net::SocketAddr,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -17,8 +16,8 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto,
 };
+use tocsin_testkit::until;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
@@ -172,7 +171,7 @@ struct Receiver {
 
 impl Receiver {
     async fn start(tls: Option<TlsAcceptor>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let address = listener.local_addr().unwrap();
         let seen = Arc::<Mutex<Vec<Seen>>>::default();
         let heard = Arc::clone(&seen);
@@ -227,15 +226,6 @@ impl Receiver {
     async fn wait_told(&self, count: usize) {
         until("notifications", || count <= self.told("x").len()).await;
     }
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let wait = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), wait).await.expect(what);
 }
 
 async fn serve(
@@ -417,8 +407,8 @@ async fn a_failure_is_seen_in_its_spans() {
         "tracing: {{endpoint: '{}', insecure: true, sampling_fraction: 1}}\n",
         collector.address
     );
-    let nowhere = tocsin_testkit::Port::reserve();
-    let node = Node::start(&config(nowhere.address, &tracing), |_, _| {}).await;
+    let nowhere = tocsin_testkit::free_address();
+    let node = Node::start(&config(nowhere, &tracing), |_, _| {}).await;
     alert("A", "01").to(node.address).await;
     let has_failed = |metrics: &Answer| {
         let failed = "alertmanager_notification_requests_failed_total{integration=\"webhook\"}";

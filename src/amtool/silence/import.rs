@@ -135,7 +135,7 @@ mod tests {
             (known, "503 Service Unavailable", false),
             ("backup-1", "422 Unprocessable Entity", true),
         ] {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let listener = tocsin_testkit::async_listener().await;
             let address = listener.local_addr().unwrap().to_string();
             let server = tokio::spawn(serve(listener, status));
             let client = Client::new(&address, None).unwrap();

@@ -1,7 +1,7 @@
 //! What our amtool has and upstream's has not, and that mistakes are one clear line.
 
 use std::io::Write as _;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
@@ -469,7 +469,7 @@ fn server_that_is_none_is_one_clear_line() {
     check_unreachable(&format!("https://127.0.0.1:{port}"), "the server does not speak TLS");
     check_unreachable(&format!("http://127.0.0.1:{port}/elsewhere"), "HTTP 404");
     check_unreachable("ftp://a", "invalid server URL");
-    let silent = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+    let silent = tocsin_testkit::listener();
     let address = silent.local_addr().expect("bound");
     check_unreachable_within("2s", &format!("http://{address}"), "context deadline exceeded");
 }
@@ -533,7 +533,7 @@ fn certificate_of_an_authority_is_named_as_such() {
 #[test]
 fn credentials_of_a_file_or_an_address_are_sent() {
     let server = start(Kind::Ours);
-    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().expect("bound").port();
     let heads = std::thread::spawn(move || {
         let mut heads = Vec::new();
@@ -575,7 +575,7 @@ fn answer(mut stream: TcpStream, status: &str, header: &str, body: &str) -> Mess
 fn redirect_is_followed() {
     let server = start(Kind::Ours);
     said(&server, &["alert", "add", "Moved"]);
-    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+    let listener = tocsin_testkit::listener();
     let old = listener.local_addr().expect("bound");
     let location = format!("Location: http://127.0.0.1:{}/api/v2/alerts\r\n", server.port);
     // The first answer is read without following it, the second is followed.

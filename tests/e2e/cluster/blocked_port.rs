@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tocsin_testkit::Port;
+use tocsin_testkit::free_address;
 
 use crate::harness::node::{Node, until};
 use crate::harness::sink::Sink;
@@ -18,9 +18,9 @@ fn alerts_are_notified_once_and_silences_reach_every_node() {
          receivers: [{{name: r, webhook_configs: [{{url: '{}'}}]}}]\n",
         sink.url()
     );
-    let blocked = Port::reserve();
+    let blocked = free_address();
     let mut nodes = [(); 3].map(|()| Node::new(&[("alertmanager.yml", &config)]));
-    let ports = [nodes[0].gossip, nodes[1].gossip, blocked.address.port()];
+    let ports = [nodes[0].gossip, nodes[1].gossip, blocked.port()];
 
     for (node, own) in nodes.iter_mut().zip(ports) {
         node.command.arg(format!("--cluster.advertise-address=127.0.0.1:{own}"));

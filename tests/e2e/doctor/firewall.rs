@@ -1,7 +1,7 @@
 //! A TCP relay in front of a cluster port: a firewall that needs no privileges.
 
 use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread;
@@ -13,7 +13,7 @@ pub(super) struct Firewall {
 
 impl Firewall {
     pub(super) fn before(target: u16) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let listener = tocsin_testkit::listener();
         let port = listener.local_addr().expect("bound").port();
         let is_blocking = Arc::new(AtomicBool::new(false));
 

@@ -46,10 +46,10 @@ fn a_wrong_secret_a_wrong_address_and_a_missing_node_are_named() {
     site.restart(1, &[]);
     site.wait_healthy();
 
-    let closed = tocsin_testkit::Port::reserve();
-    site.advertises[1] = closed.address.port();
+    let closed = tocsin_testkit::free_address();
+    site.advertises[1] = closed.port();
     site.restart(1, &[]);
-    site.finds(site.stats, "advertise_address", &closed.address.to_string());
+    site.finds(site.stats, "advertise_address", &closed.to_string());
 
     site.nodes[1].kill();
     site.finds(first, "peer_down", "n1");

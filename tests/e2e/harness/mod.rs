@@ -11,39 +11,10 @@ pub(crate) mod sink;
 pub(crate) mod strace;
 pub(crate) mod tocsin;
 
-use std::io::ErrorKind;
-use std::net::TcpStream;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::Path;
 use std::process::Command;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU16, Ordering};
 
-pub(crate) use tocsin_testkit::{eventually, now, pause, throughout, under_load};
-
-/// A port below those that the kernel hands out, so that a killed server can come back to it.
-/// No other test gets the port while this process runs, not even a test of another process.
-pub(crate) fn free_port() -> u16 {
-    static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
-    static NEXT: AtomicU16 = AtomicU16::new(20_000);
-
-    loop {
-        let port = NEXT.fetch_add(1, Ordering::Relaxed);
-        assert!(port < 32_768, "no free port");
-
-        let name = SocketAddr::from_abstract_name(format!("tocsin-test-port-{port}"));
-        let reservation = match UnixListener::bind_addr(&name.expect("a short name")) {
-            Err(error) if error.kind() == ErrorKind::AddrInUse => continue,
-            result => result.expect("each port takes an open file; see `ulimit -n`"),
-        };
-
-        if TcpStream::connect(("127.0.0.1", port)).is_err() {
-            RESERVED.lock().expect("not poisoned").push(reservation);
-            return port;
-        }
-    }
-}
+pub(crate) use tocsin_testkit::{eventually, free_port, now, pause, throughout, under_load};
 
 /// Writes a script. A child process does it: what this one has open for writing, another test's child may hold until its `exec`,
 /// and meanwhile the script cannot be run.

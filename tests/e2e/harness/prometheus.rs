@@ -1,7 +1,7 @@
 //! Debian's Prometheus with rules that fire while a metric of ours says so.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -102,7 +102,7 @@ fn config_file(alertmanager: u16, target: u16) -> String {
 }
 
 fn serve_metric(firing: &Arc<AtomicBool>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().expect("bound").port();
     let firing = Arc::clone(firing);
     std::thread::spawn(move || {

@@ -2,24 +2,17 @@
 
 use std::net::TcpListener;
 use std::process::Command;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
-use tocsin_testkit::Process;
+use crate::harness::{eventually, http};
+use tocsin_testkit::{Process, free_ports};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The first of ten free ports. Tests that run at the same time never get the same range.
+/// The first of the demo's ten ports.
 fn port_base() -> u16 {
-    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(free_port() % 90));
-
-    (0..90)
-        .map(|_| 19_000 + NEXT.fetch_add(1, Ordering::Relaxed) % 90 * 10)
-        .find(|&base| (base..base + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()))
-        .expect("ten free ports")
+    free_ports(10).start
 }
 
 fn start(base: u16) -> Process {
@@ -184,7 +177,7 @@ fn the_dashboard_drains_a_node_and_leads_to_the_web_ui() {
 #[test]
 fn busy_port_is_named() {
     let base = port_base();
-    let _taken = TcpListener::bind(("127.0.0.1", base)).expect("just seen free");
+    let _taken = TcpListener::bind(("127.0.0.1", base)).expect("reserved");
     let output =
         tocsin().args(["demo", &format!("--port-base={base}")]).output().expect("the binary runs");
     assert!(!output.status.success());

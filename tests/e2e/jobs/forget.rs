@@ -66,8 +66,7 @@ fn a_dead_member_is_forgotten_everywhere_and_may_return() {
 
 #[test]
 fn a_copy_of_the_storage_under_another_name_has_no_peers() {
-    let port = tocsin_testkit::Port::reserve();
-    let peers = format!("{} other\n", port.address);
+    let peers = format!("{} other\n", tocsin_testkit::free_address());
 
     for (name, members) in [("original", 2), ("drill", 1)] {
         let mut node = Node::new(&[

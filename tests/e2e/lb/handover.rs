@@ -18,7 +18,7 @@ use tocsin_testkit::{Message, Process};
 
 /// A server that answers every request with 200 as long as the test runs.
 fn server() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().expect("bound").port();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -362,7 +362,7 @@ fn a_second_interrupt_ends_the_delay_of_a_stop() {
 #[test]
 fn sockets_of_the_service_manager_are_used() {
     let directory = TempDir::new().expect("a temporary directory");
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let listener = tocsin_testkit::listener();
     let port = listener.local_addr().expect("bound").port();
     let servers = [server()];
     // The address of the file is another: the socket has the frontend's name.

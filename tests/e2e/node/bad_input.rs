@@ -1,6 +1,5 @@
 //! What is wrong is refused with a clear line, and what is right beside it is kept.
 
-use std::net::TcpListener;
 use std::process::Output;
 use std::time::Duration;
 
@@ -109,7 +108,7 @@ fn unknown_receiver_is_named() {
 
 #[test]
 fn busy_port_is_one_clear_line() {
-    let taken = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+    let taken = tocsin_testkit::listener();
     let address = taken.local_addr().expect("bound").to_string();
     let output = tocsin()
         .args(["lb", "--backend=127.0.0.1:1", "--admin.socket=", "--stats.listen-address="])

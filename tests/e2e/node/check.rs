@@ -1,6 +1,5 @@
 //! `--config.check` fails for what stops a start, and gives other objections a code.
 
-use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
 
@@ -135,7 +134,7 @@ fn the_check_listens_nowhere_and_writes_nothing() {
     let count = || std::fs::read_dir(&directory).expect("readable").count();
     let before = count();
 
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let taken = tocsin_testkit::listener();
     let address = taken.local_addr().expect("an address");
     let flags = format!("--web.listen-address={address} --cluster.listen-address={address}");
     check(&directory, &format!("{flags} --config.teams=alertmanager.yml --storage.path=."), "");

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// An input that takes longer is a finding too; the fuzzer allows a second in an optimised build.
-const SLOW: Duration = Duration::from_secs(10);
+const SLOW: Duration = tocsin_testkit::with_allowance(Duration::from_secs(10));
 
 #[test]
 fn seeds_and_findings_of_the_fuzzer_do_no_harm() {

@@ -1,7 +1,7 @@
 //! Who may do what at the ports of real processes: the cells of SECURITY.md's table that no smaller test reaches.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -59,7 +59,7 @@ struct Relay {
 
 impl Relay {
     fn to(target: u16) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
+        let listener = tocsin_testkit::listener();
         let port = listener.local_addr().expect("bound").port();
         let heard: Arc<Mutex<Vec<Vec<u8>>>> = Arc::default();
         let keep = Arc::clone(&heard);

@@ -2,7 +2,6 @@
 //! of their own, so that tests with and without a runtime can use them.
 
 use std::collections::VecDeque;
-use std::net::TcpListener;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Instant;
 
@@ -270,7 +269,7 @@ fn accept<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> (u16, AbortHand
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = crate::listener();
     let port = listener.local_addr().unwrap().port();
     listener.set_nonblocking(true).unwrap();
     let task = RUNTIME.spawn(async move {

@@ -14,43 +14,18 @@ mod message;
 mod port;
 mod process;
 mod smtp;
+mod time;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 pub use certificate::Issued;
 pub use http::{Authority, Reply, Seen, Server, Tunnel, authority, read_request};
 pub use message::Message;
-pub use port::Port;
+pub use port::{async_listener, free_address, free_port, free_ports, listener};
 pub use process::{Alertmanager, Process};
 pub use smtp::Smtp;
-
-/// Factor by which a busy machine may be slower.
-const BUSY: u32 = 4;
-
-/// Calls `ask` until it returns something; panics with `what` after `limit`, which is more than a quiet machine needs.
-#[track_caller]
-pub fn eventually<T>(what: &str, limit: Duration, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = now() + limit * BUSY;
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(now() < end, "not within {:?}: {what}", limit * BUSY);
-        pause(Duration::from_millis(20));
-    }
-}
-
-/// Checks that `holds` stays true for a time: for what must not happen.
-#[track_caller]
-pub fn throughout(what: &str, time: Duration, mut holds: impl FnMut() -> bool) {
-    let end = now() + time;
-    while now() < end {
-        assert!(holds(), "no longer true: {what}");
-        pause(Duration::from_millis(50));
-    }
-}
+pub use time::{eventually, now, pause, throughout, until, with_allowance, within_limit};
 
 /// Runs `main` while `clients` work in threads until their flag is set, also if `main` panics. Answers what they return.
 pub fn under_load<T: Send>(
@@ -65,17 +40,4 @@ pub fn under_load<T: Send>(
         end.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         clients.into_iter().map(|client| client.join().unwrap()).collect()
     })
-}
-
-/// Real time.
-#[expect(clippy::disallowed_methods, reason = "real sockets live in real time")]
-#[must_use]
-pub fn now() -> Instant {
-    Instant::now()
-}
-
-/// Waits between two looks or two messages; never for something to have happened.
-#[expect(clippy::disallowed_methods, reason = "real sockets live in real time")]
-pub fn pause(time: Duration) {
-    std::thread::sleep(time);
 }

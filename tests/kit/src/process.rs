@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::eventually;
+use crate::{eventually, free_address};
 
 /// A child process and the lines that it has printed.
 pub struct Process {
@@ -148,17 +148,18 @@ impl Alertmanager {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("am.yml");
         std::fs::write(&file, config).unwrap();
+
+        let address = free_address();
         let mut command = Command::new("prometheus-alertmanager");
         command
             .arg(format!("--config.file={}", file.display()))
             .arg(format!("--storage.path={}", folder.path().join("data").display()))
-            .args(["--web.listen-address=127.0.0.1:0", "--cluster.listen-address="])
+            .arg(format!("--web.listen-address={address}"))
+            .arg("--cluster.listen-address=")
             .env("TZ", "UTC");
         let mut process = Process::start("Alertmanager", &mut command);
-        let address = process.wait_line("listens", |line| {
-            let line = line.contains("Listening on").then_some(line)?;
-            line.split("address=").nth(1)?.split(' ').next()?.parse().ok()
-        });
+        process.wait_line("listens", |line| line.contains("Listening on").then_some(()));
+
         Self { address, _process: process, _folder: folder }
     }
 }

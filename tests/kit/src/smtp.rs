@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{Process, eventually};
+use crate::{Process, eventually, free_port};
 
 /// A running server and the mails that it has accepted.
 pub struct Smtp {
@@ -21,9 +21,13 @@ impl Smtp {
     #[must_use]
     pub fn start(arguments: &[&str]) -> Self {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/src/smtp_server.py");
+        let port = free_port();
         let mut command = Command::new("/usr/bin/python3");
-        let mut process = Process::start("mail server", command.arg(script).args(arguments));
-        let port = process.wait_line("prints its port", |line| line.parse().ok());
+        command.arg(script).arg(format!("--port={port}")).args(arguments);
+
+        let mut process = Process::start("mail server", &mut command);
+        process.wait_line("listens", |line| (line == "listening").then_some(()));
+
         Self { process, taken: 0, port }
     }
 

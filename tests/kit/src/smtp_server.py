@@ -1,6 +1,6 @@
-"""A mail server on a free port for tests.
+"""A mail server for tests.
 
-Prints its port as the first line, then one line of JSON per mail. Needs Debian's python3-aiosmtpd.
+Prints "listening" as the first line, then one line of JSON per mail. Needs Debian's python3-aiosmtpd.
 """
 import argparse
 import asyncio
@@ -15,6 +15,7 @@ import sys
 from aiosmtpd.smtp import SMTP, AuthResult, LoginPassword
 
 parser = argparse.ArgumentParser()
+parser.add_argument("--port", type=int, required=True)
 parser.add_argument("--tls", choices=["none", "starttls", "implicit"], default="none")
 parser.add_argument("--cert")
 parser.add_argument("--key")
@@ -180,8 +181,10 @@ async def main():
         settings["auth_exclude_mechanism"] = ["LOGIN", "PLAIN", "CRAM-MD5", "XOAUTH2"]
     loop = asyncio.get_running_loop()
     implicit = context if options.tls == "implicit" else None
-    server = await loop.create_server(lambda: Server(Handler(), **settings), "127.0.0.1", 0, ssl=implicit)
-    print(server.sockets[0].getsockname()[1], flush=True)
+    await loop.create_server(
+        lambda: Server(Handler(), **settings), "127.0.0.1", options.port, ssl=implicit
+    )
+    print("listening", flush=True)
     # The parent's end of the pipe is the server's life.
     await loop.run_in_executor(None, sys.stdin.read)
 

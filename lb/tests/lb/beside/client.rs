@@ -30,14 +30,13 @@ fn clients_are_treated_as_by_haproxy() {
                 "GET / HTTP/1.1\r\nHost: t\r\nA: 1\r\nB: 2\r\nC: 3\r\n\r\n".split_inclusive(' ');
             talk.stream.set_nodelay(true).unwrap();
             talk.stream.set_read_timeout(Some(Duration::from_millis(250))).unwrap();
-            let mut reply = Reply::default();
-            while reply.status == 0 {
+            let reply = eventually("a response", || {
                 // The pause between two pieces is the wait for an answer.
                 if let Some(piece) = pieces.next() {
                     talk.send(piece);
                 }
-                reply = talk.reply(false);
-            }
+                Some(talk.reply(false)).filter(|reply| reply.status != 0)
+            });
             talk.stream.set_read_timeout(Some(PATIENCE)).unwrap();
             stage.note(&mut talk, &reply);
         })

@@ -80,6 +80,7 @@ fn limits_hold_as_haproxys() {
             // The first request may go to the second server.
             let mut held = vec![];
             while come.load(SeqCst) == 0 {
+                assert!(held.len() < 10, "the first server gets no request");
                 held.push(stage.connect());
                 held.last_mut().unwrap().send(&get("/1"));
                 wait_arrived(stage, &come, held.len());
@@ -174,6 +175,7 @@ fn limits_hold_as_haproxys() {
             let mut held = vec![];
             // Until one request is held by the first server.
             while come.load(SeqCst) == 0 {
+                assert!(held.len() < 10, "the first server gets no request");
                 let mut talk = stage.connect();
                 talk.send(&get("/held"));
                 held.push(talk);

@@ -1,7 +1,7 @@
 //! One balancer, ours or Debian's HAProxy, over servers that do as they are told; and what was seen of it.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -198,7 +198,7 @@ impl Stage {
     /// The figures while no check of `row` is running: HAProxy forgets the last code when the next check begins. Checks that hang leave no such
     /// moment, and have no code.
     pub(crate) fn between_checks(&self, row: &str) -> String {
-        let until = std::time::Instant::now() + SOON;
+        let until = std::time::Instant::now() + std::time::Duration::from_secs(5);
         loop {
             let text = self.say("show stat");
             let is_running = field_of(&text, row, "check_status").starts_with('*');
@@ -364,7 +364,7 @@ fn change(text: &mut String, from: &str, to: &str) {
 static START: Mutex<()> = Mutex::new(());
 
 fn haproxy(path: &Path, text: &str) -> (SocketAddr, SocketAddr, Running) {
-    let bind = || TcpListener::bind((unshared_host(), 0)).unwrap();
+    let bind = || tocsin_testkit::listener();
     let (front, stats) = (bind(), bind());
     // HAProxy drops a log line when another of its threads is writing to standard output.
     let text = text

@@ -425,15 +425,11 @@ mod tests {
         let peers = dir.path().join("tocsin").join("peers");
         std::fs::create_dir_all(peers.parent().unwrap()).unwrap();
         std::fs::write(&peers, "nonsense\n127.0.0.1:1 b\n").unwrap();
-        let (listen, storage) = ("127.0.0.1:0".into(), Some(dir.path().into()));
+        let listen = tocsin_testkit::free_address().to_string();
+        let storage = Some(dir.path().into());
         let (_cluster, _) = start(Options { listen, storage, ..Options::default() }).await;
         let text = || std::fs::read_to_string(&peers).unwrap();
-        let rewritten = async {
-            while text().contains("nonsense") {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        assert!(tokio::time::timeout(Duration::from_secs(30), rewritten).await.is_ok());
+        tocsin_testkit::until("the file is rewritten", || !text().contains("nonsense")).await;
         assert_eq!(text(), "127.0.0.1:1 b\n");
     }
 
@@ -474,19 +470,15 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_that_no_longer_resolves_is_given_up() {
-        let (listen, reconnect_timeout) = ("127.0.0.1:0".into(), Duration::from_millis(100));
+        let listen = tocsin_testkit::free_address().to_string();
+        let reconnect_timeout = Duration::from_millis(100);
         let (cluster, _) = start(Options { listen, reconnect_timeout, ..Options::default() }).await;
-        let port = tocsin_testkit::Port::reserve();
-        let gone = port.address;
+        let gone = tocsin_testkit::free_address();
         let core = &cluster.core;
         core.net.addresses.list("gone", &[gone], mono::now());
         crate::mesh::ensure(core, gone, false);
-        let given_up = async {
-            while core.net.addresses.listed_at(gone).is_some() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        assert!(tokio::time::timeout(Duration::from_secs(30), given_up).await.is_ok());
+        let is_given_up = || core.net.addresses.listed_at(gone).is_none();
+        tocsin_testkit::until("the address is given up", is_given_up).await;
     }
 
     #[tokio::test]

@@ -105,8 +105,8 @@ mod tests {
         std::fs::create_dir(folder.path().join("tocsin")).unwrap();
         let ingest_gap = IngestGap::before(-3, 5);
         ingest_gap.keep(folder.path());
-        while IngestGap::read(folder.path()) != Some(ingest_gap) {
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
+
+        let is_stored = || IngestGap::read(folder.path()) == Some(ingest_gap);
+        tocsin_testkit::until("the gap is stored", is_stored).await;
     }
 }

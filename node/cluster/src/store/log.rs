@@ -589,6 +589,8 @@ impl LogWriter {
 
 #[cfg(test)]
 mod tests {
+    use tocsin_testkit::eventually;
+
     use super::super::Loaded;
     use super::super::sizes::SEGMENTS_MAX;
     use super::*;
@@ -849,12 +851,10 @@ mod tests {
         assert!((0..4).all(|n| loaded(&path).0.contains(&record(n))));
     }
 
+    const LIMIT: Duration = Duration::from_secs(20);
+
     fn wait_for_snapshot(log: &Log) {
-        let until = mono::now() + Duration::from_secs(20);
-        while log.facts().snapshots == 0 {
-            assert!(mono::now() < until, "no snapshot");
-            std::thread::yield_now();
-        }
+        eventually("a snapshot", LIMIT, || (log.facts().snapshots > 0).then_some(()));
     }
 
     #[test]
@@ -923,9 +923,8 @@ mod tests {
         std::thread::scope(|scope| {
             let taking = scope.spawn(move || writer.take().writes);
             // From then on it waits, or has returned with nothing.
-            while lock(&log.shared.queue).wake_at == 0 {
-                std::thread::yield_now();
-            }
+            let is_waiting = || lock(&log.shared.queue).wake_at != 0;
+            eventually("the writer waits", LIMIT, || is_waiting().then_some(()));
             log.append(changes(&[record(0)]), None);
             assert!(!taking.join().unwrap().is_empty());
         });
@@ -938,10 +937,7 @@ mod tests {
         let syncs = || log.shared.counts.syncs.count();
         let begun = mono::now();
         (0..100).for_each(|n| append_until(Stage::Written, &log, &[record(n)]));
-        while syncs() == 0 {
-            assert!(mono::now() < begun + Duration::from_secs(20), "never synced");
-            std::thread::yield_now();
-        }
+        eventually("a sync", LIMIT, || (syncs() > 0).then_some(()));
         let most = 1 + (mono::now() - begun).as_millis() / SYNC_WITHIN.as_millis();
         assert!(u128::from(syncs()) <= most, "{} syncs, at most {most}", syncs());
     }

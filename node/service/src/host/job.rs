@@ -334,9 +334,8 @@ mod tests {
         assert_eq!(Job::new(Subject::File("/works".into()), LONG, || 3).run().await, Ok(3));
 
         drop(release);
-        while lock(&QUEUES).contains_key(&subject) {
-            tokio::task::yield_now().await;
-        }
+        let has_ended = || !lock(&QUEUES).contains_key(&subject);
+        tocsin_testkit::until("the job ends", has_ended).await;
         assert_eq!(Job::new(subject, LONG, || 4).run_blocking(), Ok(4));
     }
 

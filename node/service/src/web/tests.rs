@@ -19,7 +19,7 @@ struct Running {
 }
 
 pub(super) fn listener() -> TcpListener {
-    let listener = crate::listen::listen("127.0.0.1:0".parse().unwrap()).unwrap();
+    let listener = crate::listen::listen(tocsin_testkit::free_address()).unwrap();
     TcpListener::from_std(listener).unwrap()
 }
 

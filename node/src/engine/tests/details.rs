@@ -39,7 +39,7 @@ impl Site {
         let world = World::new().await;
         world.configure(config);
         let node = world.node().await;
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = tocsin_testkit::listener();
         let port = listener.local_addr().unwrap().port();
         let stop = CancellationToken::new();
         let serve = crate::web::serve(

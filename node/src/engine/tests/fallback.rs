@@ -1,7 +1,7 @@
 //! What a fallback receiver gets. `sim::tests::fallback` has the timing in a cluster.
 
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use super::world::{TestNode, World, hms};
 
@@ -207,7 +207,7 @@ async fn serve_mail(stream: TcpStream) -> std::io::Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_rejected_mail_falls_back_on_time_while_other_groups_get_through() {
     let world = World::new().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = tocsin_testkit::async_listener().await;
     let config = "
 global: {smtp_smarthost: 'SERVER', smtp_from: a@example.org, smtp_require_tls: false}
 route: {receiver: team, group_by: [alertname], group_interval: 1h}

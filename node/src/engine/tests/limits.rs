@@ -135,6 +135,7 @@ async fn capacity(route: &str, padding: usize) -> usize {
     let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
 
     while post(&node, runaway(stored(&node)..stored(&node) + 100, padding)).await.is_empty() {
+        assert!(stored(&node) < 1_000_000, "no alert is refused");
         memory_when_grouped(&world, &node).await;
     }
     stored(&node)

@@ -327,6 +327,7 @@ async fn change_between_attempts(seed: u64) {
     world.run(&[&node], hms(0, 0, 20)).await;
     let requests = "alertmanager_notification_requests_total{integration=\"webhook\"}";
     while node.count(requests) == Some(0) {
+        assert!(node.handle.now() < time::add(epoch(), hms(0, 5, 0)), "no request is made");
         world.run(&[&node], Duration::from_millis(10)).await;
     }
     let expected = match random.below(3) {

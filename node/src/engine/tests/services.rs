@@ -17,7 +17,9 @@ async fn an_alert_that_fires_again_follows_the_close_of_its_catch_up_before_any_
     world.run(&[&node], hms(0, 0, 8)).await;
 
     world.sink.refuse_connections(false);
+    let end = tocsin_core::time::add(node.handle.now(), hms(0, 5, 0));
     while world.sink.heard().is_empty() {
+        assert!(node.handle.now() < end, "the receiver gets no request");
         world.run(&[&node], hms(0, 0, 1)).await;
     }
     node.fire(&["Down/a"]).await;

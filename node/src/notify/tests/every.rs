@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use tocsin_testkit::Port;
+use tocsin_testkit::free_address;
 
 use super::testing::*;
 use crate::notify::receivers::SAMPLES;
@@ -95,8 +95,8 @@ impl Sample {
 
     /// How an attempt ends when nobody listens at the service's address.
     async fn refused(&self) -> String {
-        let closed = Port::reserve();
-        let url = format!("http://{}", closed.address);
+        let closed = free_address();
+        let url = format!("http://{}", closed);
         let proxy = format!("    proxy_url: {url}\n");
         let config = self.with(if self.host.is_some() { &proxy } else { "" });
         self.delivered(&notifier(&at(&config, &format!("{url}/SECRET"))), LONG).await

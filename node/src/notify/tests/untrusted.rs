@@ -129,7 +129,7 @@ async fn values_of_variables_are_scrubbed() {
 
 #[tokio::test]
 async fn a_mail_server_that_repeats_the_login_reveals_nothing() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = tocsin_testkit::async_listener().await;
     let notifier = notifier(&format!(
         "email_configs:\n- {{to: a@b, from: c@d, smarthost: '{}', require_tls: false, \
          auth_username: ann, auth_password: pass-word}}",

@@ -833,6 +833,20 @@ fn old_c_library_is_refused() {
 
 /// Killed after any command that it calls, a run is completed by the next one, or undone by `--uninstall`.
 #[test]
+fn run_killed_halfway_is_rolled_back_by_the_next() {
+    let whole = Host::debian();
+    whole.succeeds(&GUIDE);
+
+    let host = Host::debian();
+    let killed = host.run_killed_at(&GUIDE, Some(whole.calls() / 2));
+    assert!(!killed.status.success(), "{}", text(&killed));
+
+    let output = host.succeeds(&GUIDE);
+    assert!(output.contains("An earlier run was interrupted. Rolling back"), "{output}");
+    assert_eq!(host.state(), whole.state());
+}
+
+#[test]
 fn run_killed_anywhere_is_mended_by_the_next_level_2() {
     let config = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/etc/alertmanager.yml");
     let arguments = [&GUIDE[..], &["--config", config]].concat();

@@ -87,6 +87,7 @@ fn a_sender_that_dies_is_followed_by_one_other() {
             })
             .collect();
         while lock(&sent).is_empty() {
+            assert!(sim.begun.elapsed() < Duration::from_secs(600), "seed {seed}: nothing is sent");
             sleep(Duration::from_millis(1)).await;
         }
         sleep(Duration::from_millis(sim.random.below(290))).await;

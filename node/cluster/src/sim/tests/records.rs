@@ -140,6 +140,7 @@ fn a_returning_node_catches_up_before_it_notifies() {
         let key = format!("key {}", sim.written);
         let mut whole = false;
         while !whole {
+            assert!(sim.begun.elapsed() < Duration::from_secs(600), "seed {seed}: never whole");
             let node = sim.node(0);
             let (live, caught_up) = (node.cluster.view().live, *node.cluster.caught_up().borrow());
             assert!(live == 1 || !caught_up || node.has(&key), "seed {seed}: acts on an old view");
