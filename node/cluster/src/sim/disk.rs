@@ -73,7 +73,10 @@ impl Store for OpenDisk {
         let disk = Arc::clone(&self.disk);
         let stop = self.stop.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(disk.sync_time).await;
+            // Even a sleep of zero waits for the timer's next tick, which a stopped clock lacks.
+            if !disk.sync_time.is_zero() {
+                tokio::time::sleep(disk.sync_time).await;
+            }
             if stop.is_cancelled() {
                 return;
             }

@@ -92,7 +92,7 @@ async fn a_file_holds_the_timeline_of_an_alert() {
     ];
     let mut wanted = expected.to_vec();
     wanted.sort_unstable();
-    world.until(&[&node], |_| lines(&path).len() >= wanted.len()).await;
+    world.until_recorded(&node, |_| lines(&path).len() >= wanted.len()).await;
     let events = lines(&path);
     let mut found = kinds(&events);
     found.sort_unstable();
@@ -136,8 +136,8 @@ async fn outputs_with_a_name_get_the_newer_format() {
         found.map(|(_, data)| data.clone()).collect::<Vec<_>>()
     };
     let notified = |file: &str| of_kind(file, "notification");
-    world.until(&[&node], |_| !notified("old.jsonl").is_empty()).await;
-    world.until(&[&node], |_| !notified("new.jsonl").is_empty()).await;
+    world.until_recorded(&node, |_| !notified("old.jsonl").is_empty()).await;
+    world.until_recorded(&node, |_| !notified("new.jsonl").is_empty()).await;
     let (old, new) = (notified("old.jsonl").remove(0), notified("new.jsonl").remove(0));
     assert_eq!(old["groupInfo"]["groupLabels"]["labels"][0]["key"], "alertname");
     assert_eq!(new["groupInfo"]["groupLabels"]["alertname"], "Up");
@@ -154,21 +154,21 @@ async fn a_file_that_was_moved_away_is_made_anew() {
     let world = World::new().await;
     let node = node(&world, "  file_outputs: [{path: events.jsonl}]").await;
     let path = world.dir.path().join("events.jsonl");
-    world.until(&[&node], |_| kinds(&lines(&path)) == ["alertmanagerStartupEvent"]).await;
+    world.until_recorded(&node, |_| kinds(&lines(&path)) == ["alertmanagerStartupEvent"]).await;
     std::fs::rename(&path, world.dir.path().join("events.jsonl.1")).unwrap();
     let id = node.silence("Down", hms(1, 0, 0)).await;
-    world.until(&[&node], |_| kinds(&lines(&path)) == ["silenceCreated"]).await;
+    world.until_recorded(&node, |_| kinds(&lines(&path)) == ["silenceCreated"]).await;
     // A reload takes another file.
     world.configure(&format!("{ROUTES}  file_outputs: [{{path: other.jsonl}}]"));
     node.handle.reload().await.unwrap();
     node.handle.expire_silence(&id).await.unwrap();
     let other = world.dir.path().join("other.jsonl");
-    world.until(&[&node], |_| kinds(&lines(&other)) == ["silenceUpdated"]).await;
+    world.until_recorded(&node, |_| kinds(&lines(&other)) == ["silenceUpdated"]).await;
     // One that cannot be opened leaves the old ones in place.
     world.configure(&format!("{ROUTES}  file_outputs: [{{path: missing/other.jsonl}}]"));
     node.handle.reload().await.unwrap();
     node.silence("Down", hms(1, 0, 0)).await;
-    world.until(&[&node], |_| lines(&other).len() == 2).await;
+    world.until_recorded(&node, |_| lines(&other).len() == 2).await;
     assert_eq!(kinds(&lines(&path)), ["silenceCreated"]);
     let name = format!("file:{}", other.display());
     assert_eq!(recorded(&node, "silence_updated", &name), Some(1));
@@ -187,11 +187,11 @@ async fn a_webhook_takes_events_one_by_one_or_together() {
     let one = "  webhook_outputs: [{url: URL/events, retry_backoff: 1ms}]";
     let node = node(&world, one).await;
     let heard = || world.sink.heard().into_iter().filter(|heard| heard.path == "/events");
-    world.until(&[&node], |_| heard().count() == 1).await;
+    world.until_recorded(&node, |_| heard().count() == 1).await;
     // Refused twice, taken at the third attempt.
     world.sink.answer([500, 400]);
     node.silence("Down", hms(1, 0, 0)).await;
-    world.until(&[&node], |_| heard().count() == 2).await;
+    world.until_recorded(&node, |_| heard().count() == 2).await;
     assert_eq!(data(&heard().next_back().unwrap().body).0, "silenceCreated");
     world.configure(&format!(
         "{ROUTES}  webhook_outputs: [{{url: URL/events, batch: true, batch_max_events: 3, batch_flush_interval: 1h}}]"
@@ -200,7 +200,7 @@ async fn a_webhook_takes_events_one_by_one_or_together() {
     for name in ["A", "B", "C", "D"] {
         node.silence(name, hms(1, 0, 0)).await;
     }
-    world.until(&[&node], |_| heard().count() == 3).await;
+    world.until_recorded(&node, |_| heard().count() == 3).await;
     assert_eq!(heard().next_back().unwrap().body.as_array().unwrap().len(), 3);
     // What waits for more is sent at the end.
     node.stop().await;
@@ -212,7 +212,7 @@ async fn a_webhook_takes_events_one_by_one_or_together() {
 #[tokio::test(start_paused = true)]
 async fn what_a_slow_webhook_cannot_take_is_dropped_and_counted() {
     let world = World::new().await;
-    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let deaf = tocsin_testkit::listener();
     let url = format!("http://{}", deaf.local_addr().unwrap());
     let outputs = format!("  webhook_outputs: [{{url: {url}/secret, workers: 1, timeout: 1h}}]");
     let node = node(&world, &outputs).await;
@@ -220,9 +220,9 @@ async fn what_a_slow_webhook_cannot_take_is_dropped_and_counted() {
     let alerts: Vec<_> = alerts.iter().map(String::as_str).collect();
     node.fire(&alerts).await;
     let name = format!("webhook:{url}");
-    world.until(&[&node], |node| drops(node, &name).is_some()).await;
+    world.until_recorded(&node, |node| drops(node, &name).is_some()).await;
     let queued = "alertmanager_event_recorder_queue_length";
-    world.until(&[&node], |node| node.count(queued) == Some(0)).await;
+    world.until_recorded(&node, |node| node.count(queued) == Some(0)).await;
     // Each is created and grouped; the queue holds 1,024, and one or two are on their way.
     let drops = drops(&node, &name).unwrap();
     assert!((2 * 1100 - 1024 - 2..=2 * 1100 - 1024 + 1).contains(&drops), "{drops}");

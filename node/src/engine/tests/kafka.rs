@@ -4,16 +4,15 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio_rustls::TlsAcceptor;
 
 use super::events::{ROUTES, check_refused, drops, kinds, node, recorded};
-use super::world::{TestNode, World, hms, pause};
+use super::world::{TestNode, World, hms, poll_in_real_time};
 use crate::notify::testing::authority;
 
 /// A broker with a topic `events` of four partitions. It forgets all when it is dropped.
@@ -68,7 +67,8 @@ impl Broker {
 
     /// Waits until the topic holds so many events, and answers their kinds.
     async fn until(&self, topic: &str, count: usize) -> Vec<String> {
-        eventually(async || self.events(topic).await.len() >= count).await;
+        poll_in_real_time("the events arrive", async || self.events(topic).await.len() >= count)
+            .await;
         kinds(&self.events(topic).await).into_iter().map(str::to_owned).collect()
     }
 }
@@ -77,16 +77,6 @@ impl Drop for Broker {
     fn drop(&mut self) {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
-    }
-}
-
-/// Waits for two minutes of real time.
-#[expect(clippy::disallowed_methods, reason = "other processes need real time")]
-async fn eventually(holds: impl AsyncFn() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < Duration::from_secs(120), "it never came to that");
-        pause().await;
     }
 }
 
@@ -100,7 +90,7 @@ struct Door {
 
 impl Door {
     async fn open(tls: Option<TlsAcceptor>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = tocsin_testkit::async_listener().await;
         let port = listener.local_addr().unwrap().port();
         let (broker, connections) = (Arc::<AtomicU16>::default(), Arc::<Mutex<Vec<_>>>::default());
         let door =
@@ -208,9 +198,10 @@ async fn a_topic_that_is_made_later_gets_binary_events_that_waited() {
     let (world, broker) = (World::new().await, Broker::start());
     let outputs = output(broker.port, ", format: protobuf").replace("topic: events", "topic: late");
     let node = node(&world, &outputs).await;
-    world.until(&[&node], |node| errors(node, "broker") > 0).await;
+    world.until_recorded(&node, |node| errors(node, "broker") > 0).await;
     // To ask for a topic makes it.
-    eventually(async || !broker.read("late", "%s").await.is_empty()).await;
+    poll_in_real_time("the events arrive", async || !broker.read("late", "%s").await.is_empty())
+        .await;
     let event = broker.read("late", "%s").await;
     // The moment first: 10:00 of the day on which all tests begin, as seconds in a field of a field.
     assert_eq!(event[..8], [10, 6, 8, 0xa0, 0xc0, 0x95, 0xd8, 6]);
@@ -222,7 +213,7 @@ async fn a_topic_that_is_made_later_gets_binary_events_that_waited() {
 async fn a_broker_that_comes_back_gets_what_waited() {
     let (world, door) = (World::new().await, Door::open(None).await);
     let node = node(&world, &door.output("")).await;
-    world.until(&[&node], |node| errors(node, "network") > 0).await;
+    world.until_recorded(&node, |node| errors(node, "network") > 0).await;
     let broker = Broker::start();
     door.lead_to(&broker);
     assert_eq!(broker.until("events", 1).await, ["alertmanagerStartupEvent"]);
@@ -234,7 +225,7 @@ async fn a_broker_that_comes_back_gets_what_waited() {
     assert_eq!(errors(&node, "network"), before);
     drop(broker);
     node.handle.expire_silence(&id).await.unwrap();
-    world.until(&[&node], |node| errors(node, "network") > before).await;
+    world.until_recorded(&node, |node| errors(node, "network") > before).await;
     node.silence("Down", hms(1, 0, 0)).await;
     let broker = Broker::start();
     door.lead_to(&broker);
@@ -246,7 +237,7 @@ async fn a_broker_that_comes_back_gets_what_waited() {
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_never_answers_holds_up_nobody() {
     let world = World::new().await;
-    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let deaf = tocsin_testkit::listener();
     let port = deaf.local_addr().unwrap().port();
     let node = node(&world, &output(port, ", buffer_size: 2")).await;
     node.fire(&["Down/a"]).await;
@@ -254,9 +245,9 @@ async fn a_broker_that_never_answers_holds_up_nobody() {
     assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
     // Start, created, grouped, notified: two wait, two are dropped.
     let name = format!("kafka:127.0.0.1:{port}/events");
-    world.until(&[&node], |node| drops(node, &name) == Some(2)).await;
+    world.until_recorded(&node, |node| drops(node, &name) == Some(2)).await;
     let stopped = tokio::spawn(node.stop());
-    eventually(async || stopped.is_finished()).await;
+    poll_in_real_time("the events arrive", async || stopped.is_finished()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -266,7 +257,7 @@ async fn tls_is_spoken_with_a_broker_whose_certificate_is_good() {
     let door = Door::open(Some(TlsAcceptor::from(Arc::new(authority.server)))).await;
     door.lead_to(&broker);
     let node = node(&world, &door.output(", tls_config: {}")).await;
-    world.until(&[&node], |node| errors(node, "network") > 0).await;
+    world.until_recorded(&node, |node| errors(node, "network") > 0).await;
     std::fs::write(world.dir.path().join("ca.pem"), authority.ca).unwrap();
     let trusting = door.output(", tls_config: {ca_file: ca.pem}");
     world.configure(&format!("{ROUTES}{trusting}"));

@@ -31,7 +31,7 @@ fn alerts(node: &TestNode) -> Vec<(Labels, Labels, Times)> {
 #[tokio::test(start_paused = true)]
 async fn a_repeated_alert_writes_some_60_bytes_and_has_its_last_times_after_a_restart() {
     let world = world().await;
-    let node = world.node_on_disk("one").await;
+    let node = world.node_on_real_files("one").await;
     let names = ["Down/a", "Down/b", "Down/c", "Down/d"];
     node.fire(&names).await;
     let written = || node.count("tocsin_wal_appended_bytes_total").unwrap();
@@ -41,7 +41,7 @@ async fn a_repeated_alert_writes_some_60_bytes_and_has_its_last_times_after_a_re
     let last = alerts(&node);
     assert_ne!(first, last);
     node.stop().await;
-    assert_eq!(alerts(&world.node_on_disk("one").await), last);
+    assert_eq!(alerts(&world.node_on_real_files("one").await), last);
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,9 +52,7 @@ async fn a_log_of_format_1_is_read_and_continued() {
     let storage = world.options().storage_path.join("old");
     std::fs::create_dir_all(storage.join("tocsin")).unwrap();
     std::fs::write(storage.join("tocsin/wal-000000000001"), bytes).unwrap();
-    let cluster =
-        tocsin_cluster::Options { storage: Some(storage), ..tocsin_cluster::Options::alone() };
-    let node = world.node_with(world.options(), cluster.clone()).await;
+    let node = world.node_on_real_files("old").await;
     let (labels, annotations, times) = alerts(&node).remove(0);
     assert_eq!(format!("{labels} {annotations}"), r#"{alertname="Down"} {summary="old"}"#);
     assert_eq!(times.ends_at.to_string(), "2200-01-01T00:00:00Z");
@@ -64,7 +62,7 @@ async fn a_log_of_format_1_is_read_and_continued() {
         node.handle.post_alerts(ApiVersion::V2, vec![input]).await;
     }
     node.stop().await;
-    let node = world.node_with(world.options(), cluster).await;
+    let node = world.node_on_real_files("old").await;
     assert_eq!(alerts(&node)[0].2.ends_at.to_string(), "2200-01-03T00:00:00Z");
 }
 

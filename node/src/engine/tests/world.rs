@@ -1,13 +1,14 @@
 //! What the tests stand on: a clock that the test moves, a receiver that remembers, nodes that share it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_cluster::sim::{Hub, address, ip};
+use tocsin_cluster::sim::{Disk, Hub, address, ip};
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::MatchOp;
@@ -22,8 +23,7 @@ use crate::engine::{ApiVersion, Handle, Posted};
 use crate::options::Options;
 use crate::sim::process::{Host, Process};
 
-/// How often a condition that depends on another thread is checked before the test fails.
-const POLLS_MAX: usize = 60_000;
+const REAL_WAIT_MAX: Duration = tocsin_testkit::with_allowance(Duration::from_secs(30));
 /// A host on which no node runs.
 const ABSENT: usize = 250;
 
@@ -49,6 +49,7 @@ pub(super) struct TestNode {
     pub(super) handle: Handle,
     pub(super) shared: Arc<Shared>,
     process: Process,
+    has_real_log: bool,
 }
 
 /// A clock, a receiver and a directory for nodes.
@@ -57,6 +58,8 @@ pub(super) struct World {
     pub(super) sink: Arc<TestReceiver>,
     pub(super) dir: tempfile::TempDir,
     hub: Arc<Hub>,
+    /// The simulated disk of each storage directory.
+    disks: RefCell<BTreeMap<PathBuf, Arc<Disk>>>,
     /// How many nodes have been started.
     hosts: Cell<usize>,
     /// As long as it lives, tokio's clock stands still while other threads are waited for.
@@ -76,6 +79,7 @@ impl World {
             clock,
             dir: tempfile::tempdir().unwrap(),
             hub: Arc::new(Hub::new(0, 0)),
+            disks: RefCell::default(),
             hosts: Cell::new(0),
             _still: still,
         }
@@ -154,16 +158,21 @@ impl World {
         address(ABSENT)
     }
 
-    /// Waits for other threads until something holds on every node. No clock moves.
+    /// Runs all tasks, after which something must hold on every node. No clock moves.
     pub(super) async fn until(&self, nodes: &[&TestNode], holds: impl Fn(&TestNode) -> bool) {
-        for _ in 0..POLLS_MAX {
-            self.run_until_idle(nodes).await;
-            if nodes.iter().all(|node| holds(node)) {
-                return;
-            }
-            pause().await;
-        }
-        panic!("the condition never held");
+        self.run_until_idle(nodes).await;
+
+        assert!(nodes.iter().all(|node| holds(node)), "the condition does not hold");
+    }
+
+    /// Waits until something holds that depends on the event recorder, whose thread writes to real
+    /// files and sockets. No clock moves.
+    pub(super) async fn until_recorded(&self, node: &TestNode, holds: impl Fn(&TestNode) -> bool) {
+        poll_in_real_time("the recorder's result", async || {
+            self.run_until_idle(&[node]).await;
+            holds(node)
+        })
+        .await;
     }
 
     /// Runs the cluster's timers until something holds on every node. The wall clock stands still.
@@ -182,27 +191,50 @@ impl World {
         panic!("the members did not agree within a minute");
     }
 
+    /// A node whose log, if it has a storage directory, is on a simulated disk.
     pub(super) async fn node_with(
         &self,
         options: Options,
+        cluster: tocsin_cluster::Options,
+    ) -> TestNode {
+        let disk = |path| Arc::clone(self.disks.borrow_mut().entry(path).or_default());
+        let disk = cluster.storage.clone().map(disk);
+
+        self.start(options, cluster, disk).await
+    }
+
+    /// A node with the real log and its thread, for tests of the files under that name.
+    pub(super) async fn node_on_real_files(&self, name: &str) -> TestNode {
+        let storage = Some(self.dir.path().join(name));
+        let cluster = tocsin_cluster::Options { storage, ..tocsin_cluster::Options::alone() };
+
+        self.start(self.options(), cluster, None).await
+    }
+
+    async fn start(
+        &self,
+        options: Options,
         mut cluster: tocsin_cluster::Options,
+        disk: Option<Arc<Disk>>,
     ) -> TestNode {
         let number = self.hosts.replace(self.hosts.get() + 1);
         if !cluster.listen.is_empty() {
             cluster.listen = address(number);
         }
+
+        let has_real_log = disk.is_none() && cluster.storage.is_some();
         let host = Host {
             hub: Arc::clone(&self.hub),
             ip: ip(number),
             clock: self.clock.clone(),
             corrects_clock: false,
-            disk: None,
+            disk,
             receivers: self.sink.clone(),
         };
 
         let process = Process::start(host, options, cluster).await;
         let handle = process.handle.clone();
-        let node = TestNode { shared: Arc::clone(&handle.shared), handle, process };
+        let node = TestNode { shared: Arc::clone(&handle.shared), handle, process, has_real_log };
         self.run_until_idle(&[&node]).await;
         node
     }
@@ -225,19 +257,15 @@ impl World {
         }
     }
 
-    /// Runs until no task is runnable and no write waits for the log's thread. No clock moves.
+    /// Runs until no task is runnable. No clock moves, and only a node on real files is waited for.
     async fn run_until_idle(&self, nodes: &[&TestNode]) {
-        let is_writing = || nodes.iter().any(|node| node.handle.cluster().has_pending_writes());
-        let metrics = tokio::runtime::Handle::current().metrics();
-        for _ in 0..POLLS_MAX {
+        sim::run_until_idle().await;
+
+        for node in nodes.iter().filter(|node| node.has_real_log) {
+            let is_written = async || !node.handle.cluster().has_pending_writes();
+            poll_in_real_time("the log's thread writes", is_written).await;
             sim::run_until_idle().await;
-            // A write that has just completed has put its task into the global queue.
-            if !is_writing() && metrics.global_queue_depth() == 0 {
-                return;
-            }
-            pause().await;
         }
-        panic!("a write never completed");
     }
 
     /// What was heard since this was asked last, as `second path: text`.
@@ -247,11 +275,17 @@ impl World {
     }
 }
 
-/// A moment of real time, in which the test's clock stands still.
-#[expect(clippy::disallowed_methods, reason = "other threads need real time")]
-pub(super) async fn pause() {
-    let sleep = || std::thread::sleep(Duration::from_micros(500));
-    tokio::task::spawn_blocking(sleep).await.unwrap();
+/// Waits for another thread or process, while the test's clock stands still.
+#[expect(clippy::disallowed_methods, reason = "only tokio's own pool leaves its clock stopped")]
+pub(super) async fn poll_in_real_time(what: &str, holds: impl AsyncFn() -> bool) {
+    let end = tocsin_testkit::now() + REAL_WAIT_MAX;
+
+    while !holds().await {
+        assert!(tocsin_testkit::now() < end, "not within {REAL_WAIT_MAX:?}: {what}");
+
+        let sleep = || tocsin_testkit::pause(Duration::from_micros(500));
+        tokio::task::spawn_blocking(sleep).await.unwrap();
+    }
 }
 
 impl TestNode {
@@ -295,15 +329,9 @@ impl TestNode {
 
     /// Ends as at SIGTERM.
     pub(super) async fn stop(self) {
-        // A peer acknowledges a write from its log's thread, in real time. A node that leaves
-        // before that waits on a timer, which never fires while the test's clock stands still.
-        for _ in 0..POLLS_MAX {
-            if self.handle.cluster().facts().peers.iter().all(|peer| peer.lag.is_zero()) {
-                return self.process.stop().await;
-            }
-            pause().await;
-        }
-        panic!("a peer never acknowledged a write");
+        // A node that leaves with unacknowledged writes waits on a timer, which never fires here.
+        sim::run_until_idle().await;
+        self.process.stop().await;
     }
 
     /// Ends as at kill -9.
