@@ -5,3 +5,4 @@ mod dashboards;
 mod imports;
 mod supply;
 mod tidy;
+mod watch;
