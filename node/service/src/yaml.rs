@@ -7,6 +7,7 @@
 
 pub mod edit;
 mod file;
+mod flow;
 mod redact;
 mod repair;
 mod scalar;
@@ -239,6 +240,10 @@ fn bracket_depth(text: &str) -> usize {
 /// Builds the tree, also of what only libyaml takes. Each repair reads the text again: `repairs_bytes` of it in all.
 fn build(report: &Report, text: &str, repairs_bytes: usize, ours: bool) -> Built {
     let mut repaired = Repaired::new(text, repairs_bytes);
+    if let Some(start) = flow::oversized(repaired.text(), NODES_MAX) {
+        return Err(Stop::Large(repaired.place(start)));
+    }
+
     loop {
         let built = Builder::new(report, &repaired, ours).build();
         match &built {
@@ -866,6 +871,15 @@ mod tests {
     #[test]
     fn many_values_are_not_called_aliasing() {
         check_limit(&"- a\n".repeat(NODES_MAX), "more than 400000 values");
+    }
+
+    #[test]
+    fn too_many_values_in_brackets_are_refused_before_they_are_buffered() {
+        let text = format!(r#"{{"route":{{"group_by":[{}1]}}}}"#, "1,".repeat(2_000_000));
+
+        let allocated = allocation_counter::measure(|| check_limit(&text, "more than 400000"));
+
+        assert!(allocated.bytes_max < 4 * text.len() as u64, "{allocated:?}");
     }
 
     #[test]
