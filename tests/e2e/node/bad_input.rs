@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::harness::eventually;
 use crate::harness::http::{self, post_json};
+use crate::harness::node::{Node, QUIET};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, firing, tocsin};
 
@@ -187,4 +188,27 @@ fn bad_alerts_are_named_and_the_good_ones_kept() {
     });
     names.sort();
     assert_eq!(names, ["Good1", "Good2"]);
+}
+
+#[test]
+fn failed_starts_leave_no_further_log_segment() {
+    let mut node = Node::new(&[QUIET]);
+    node.start();
+    node.wait_ready();
+    assert_eq!(node.post("/api/v2/alerts", &json!([{"labels": {"a": "b"}}])).status, 200);
+    node.stop();
+
+    let directory = node.directory.path().join("data/tocsin");
+    let segments = || {
+        let files = std::fs::read_dir(&directory).expect("readable").flatten();
+        files.filter(|file| file.file_name().to_string_lossy().starts_with("wal-")).count()
+    };
+    let before = segments();
+
+    let _taken = std::net::TcpListener::bind(("127.0.0.1", node.gossip)).expect("reserved");
+    for _ in 0..3 {
+        node.start();
+        assert!(!node.process().wait_end(Duration::from_secs(15)).success());
+        assert_eq!(segments(), before);
+    }
 }

@@ -88,6 +88,13 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
             "write-ahead log segment is damaged; the latest timestamps of some alerts are lost"
         );
     }
+
+    // Every start creates a segment, also a start that crashes before its first write.
+    let is_empty = matches!(end, Ok(End::Clean)) && length <= segment::MAGIC.len() as u64;
+    if is_empty && fs::remove_file(path).is_ok() {
+        return;
+    }
+
     found.sizes.log_bytes += length;
     found.sizes.segments += 1;
     match end {

@@ -351,13 +351,25 @@ impl LogWriter {
             self.commit(round);
             self.sync_rest(closed);
             if closed {
-                self.segment.iter().for_each(Segment::finish);
+                self.close_segment();
                 return self.shared.activity.end();
             }
             self.compact();
             if self.written_at.take_if(|at| *at + memory::RETURN_AFTER <= mono::now()).is_some() {
                 memory::return_unused();
             }
+        }
+    }
+
+    /// Removes a segment without records, unless it is the first: a backup needs one file.
+    fn close_segment(&self) {
+        let Some(segment) = &self.segment else { return };
+
+        if segment.is_empty() && self.sizes.segments > 1 {
+            // If the file stays, the next start removes it.
+            let _ = fs::remove_file(dir::wal_path(&self.shared.dir, segment.number));
+        } else {
+            segment.finish();
         }
     }
 
@@ -849,6 +861,18 @@ mod tests {
         append(&log, &[record(3)]);
         drop(log);
         assert!((0..4).all(|n| loaded(&path).0.contains(&record(n))));
+    }
+
+    #[test]
+    fn empty_segments_of_earlier_starts_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        for number in 1..=3 {
+            Segment::create(dir.path(), number).unwrap();
+        }
+
+        let _log = open(dir.path(), nothing());
+
+        assert_eq!(dir::numbers(dir.path(), "wal-").unwrap(), [4]);
     }
 
     const LIMIT: Duration = Duration::from_secs(20);
