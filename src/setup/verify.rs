@@ -12,6 +12,8 @@ use crate::amtool::client::Client;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The column `status` of the stats dashboard's CSV.
 const STATUS_COLUMN: usize = 17;
+/// The column `check_status`, which is empty for a server without checks.
+const CHECK_COLUMN: usize = 36;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Running {
@@ -72,6 +74,12 @@ impl Running {
             note("the node is ready");
         } else if self.nodes.is_empty() {
             return Err(format!("the node is not ready after {} seconds", self.timeout));
+        } else {
+            warn(&format!(
+                "the node is not ready after {} seconds, and sends no notifications yet; if its \
+                 peers are already set up, run `tocsin doctor` before you change another node",
+                self.timeout
+            ));
         }
 
         let status: Value = node.read("/status", &[]).await.unwrap_or_default();
@@ -106,34 +114,50 @@ async fn verify_servers(page: &str, timeout: Duration) -> Result<()> {
     let path = format!("{};csv", &url[Position::BeforePath..]);
 
     let mut table = String::new();
-    let are_all_up = wait_until(timeout, async || {
+    wait_until(timeout, async || {
         table = stats.page(&path).await.unwrap_or_default();
-        !table.is_empty() && servers_down(&table).is_empty()
+        !table.is_empty() && unconfirmed_servers(&table).all(|server| !server.is_checked)
     })
     .await;
 
-    if are_all_up {
-        note("all nodes are up");
-    } else if table.is_empty() {
+    if table.is_empty() {
         warn(&format!(
             "the stats dashboard does not respond at {page}, so the nodes were not checked"
         ));
+    } else if unconfirmed_servers(&table).next().is_none() {
+        note("all nodes are up");
     }
-    for name in servers_down(&table) {
-        warn(&format!(
-            "{name} is down; check that the node is running and that its firewall allows \
-             connections from this host"
-        ));
+
+    for UnconfirmedServer { name, is_checked } in unconfirmed_servers(&table) {
+        if is_checked {
+            warn(&format!(
+                "{name} has not passed its health check; check that the node is running and that \
+                 its firewall allows connections from this host"
+            ));
+        } else {
+            warn(&format!("{name} has no health check, so its state is unknown"));
+        }
     }
     Ok(())
 }
 
-fn servers_down(table: &str) -> Vec<&str> {
-    let rows = table.lines().skip(1).map(|line| Vec::from_iter(line.split(',')));
-    rows.filter(|row| row.get(STATUS_COLUMN).is_some_and(|status| !status.starts_with("UP")))
-        .filter(|row| row[0] != "stats" && !matches!(row[1], "FRONTEND" | "BACKEND"))
-        .map(|row| row[1])
-        .collect()
+struct UnconfirmedServer<'a> {
+    name: &'a str,
+    is_checked: bool,
+}
+
+/// The servers that are down, or whose last check has not passed. A server counts as `UP` before
+/// its first check has ended.
+fn unconfirmed_servers(table: &str) -> impl Iterator<Item = UnconfirmedServer<'_>> {
+    table.lines().skip(1).filter_map(|line| {
+        let row = Vec::from_iter(line.split(','));
+        let check = row.get(CHECK_COLUMN)?;
+        let is_server = row[0] != "stats" && !matches!(row[1], "FRONTEND" | "BACKEND");
+        let is_confirmed = row[STATUS_COLUMN].starts_with("UP") && check.contains("OK");
+
+        (is_server && !is_confirmed)
+            .then(|| UnconfirmedServer { name: row[1], is_checked: !check.is_empty() })
+    })
 }
 
 /// Hosts are asked by address, so their certificates need not fit; nothing secret is sent.

@@ -469,6 +469,60 @@ fn a_balancer_is_verified_with_its_nodes() {
 }
 
 #[test]
+fn a_server_whose_first_check_hangs_is_not_reported_as_up() {
+    let mut node = Node::solo(&[QUIET]);
+    node.start();
+    node.wait_ready();
+
+    let silent = tocsin_testkit::listener();
+    let [port, stats] = [free_port(), free_port()];
+    let servers = [node.port, silent.local_addr().expect("bound").port()]
+        .map(|port| format!("127.0.0.1:{port}"));
+    node.write(
+        "lb.yml",
+        &format!(
+            "frontends: [{{bind: ['127.0.0.1:{port}']}}]\nstats: {{bind: ['127.0.0.1:{stats}']}}\n\
+             backends: [{{balance: first, timeouts: {{check: 1h}}, servers: \
+             [{{name: working, address: '{}'}}, {{name: silent, address: '{}'}}]}}]",
+            servers[0], servers[1]
+        ),
+    );
+    let mut balancer = tocsin();
+    balancer.args(["lb", "--admin.socket=", &node.path_flag("--config.file", "lb.yml")]);
+    let _balancer = Process::start("balancer", &mut balancer);
+
+    let host = Host::debian();
+    host.link("curl");
+    let [port, stats] = [port, stats].map(|port| port.to_string());
+    let ports = ["--listen-port", &port, "--stats-port", &stats];
+    let options = ["lb", "--peers", &servers.join(","), "--timeout", "8"];
+
+    let said = host.succeeds(&[&options[..], &ports].concat());
+    assert!(said.contains("silent has not passed its health check"), "{said}");
+    assert!(!said.contains("all nodes are up"), "{said}");
+}
+
+#[test]
+fn a_node_with_an_access_file_that_is_not_ready_gets_a_warning() {
+    let access = "grants: [{roles: [sender], anonymous: true}]";
+    let mut node = Node::new(&[QUIET, ("access.yml", access)]);
+    let access_flag = node.path_flag("--web.access-file", "access.yml");
+    let silent_peer = tocsin_testkit::listener();
+    let peer = silent_peer.local_addr().expect("bound").to_string();
+    node.command.args([&access_flag, "--cluster.settle-timeout=1h", "--cluster.peer", &peer]);
+    node.start();
+    node.wait_ok("/-/healthy", &[]);
+
+    let host = Host::debian();
+    host.link("curl");
+    let port = node.port.to_string();
+    let options = ["--listen-port", &port, "--timeout", "2", "--", &access_flag];
+
+    let said = host.succeeds(&[&GUIDE[..4], &options].concat());
+    assert!(said.contains("the node is not ready after 2 seconds"), "{said}");
+}
+
+#[test]
 fn a_second_run_keeps_the_edits_of_the_balancer() {
     let host = Host::debian();
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
