@@ -21,12 +21,12 @@ impl MemoryBudget {
         self.bytes
     }
 
-    /// Stored alerts with their groups.
+    /// Stored alerts with their groups, and the delivery records of past groups.
     pub(crate) fn alerts(self) -> usize {
         self.bytes / 2
     }
 
-    /// Records that outlive their alerts. Any excess is taken from [`Self::alerts`].
+    /// The timelines of alerts.
     pub(crate) fn history(self) -> usize {
         self.bytes / 8
     }

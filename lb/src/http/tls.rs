@@ -139,9 +139,13 @@ pub(crate) fn listener(options: &TlsBind, http2: bool) -> Result<TlsListener, Tl
         true => builder.with_protocol_versions(&[&rustls::version::TLS13])?,
         false => builder.with_safe_default_protocol_versions()?,
     };
+    let mut expiries = Vec::new();
     let builder = match (&options.client_ca, options.verify) {
         (Some(ca), ClientVerify::Optional | ClientVerify::Required) => {
-            let clients = Clients::signed_by(Pem::read(ca)?.authorities()?, provider())?;
+            let authorities = Pem::read(ca)?.authorities()?;
+            expiries.extend(Expiry::of_authorities(&ca.to_string_lossy(), &authorities));
+
+            let clients = Clients::signed_by(authorities, provider())?;
             let clients = clients.mandatory(options.verify == ClientVerify::Required);
             builder.with_client_cert_verifier(Arc::new(clients))
         }
@@ -152,14 +156,18 @@ pub(crate) fn listener(options: &TlsBind, http2: bool) -> Result<TlsListener, Tl
     if all.is_empty() {
         return Err(rustls::Error::NoCertificatesPresented.into());
     }
-    let expiries = all.iter().filter_map(|certificate| certificate.expiry.clone()).collect();
+    expiries.extend(all.iter().filter_map(|certificate| certificate.expiry.clone()));
     let mut config = builder.with_cert_resolver(Arc::new(ByName(all)));
     config.alpn_protocols = match http2 {
         true => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
         false => vec![b"http/1.1".to_vec()],
     };
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    Ok(TlsListener { acceptor, client_header: options.client_header.clone(), expiries })
+    Ok(TlsListener {
+        acceptor,
+        client_header: options.client_header.clone(),
+        expiries: expiries.into(),
+    })
 }
 
 /// Accepts a TLS connection.
@@ -188,8 +196,8 @@ pub(crate) struct TlsClient {
     pub connector: TlsConnector,
     /// Name that its certificate must have.
     pub name: ServerName<'static>,
-    /// The expiry of the balancer's client certificate.
-    pub expiry: Option<Expiry>,
+    /// The expiries of the server's CA and of the balancer's client certificate.
+    pub expiries: Arc<[Expiry]>,
     /// Set if servers that verify the client certificate must refuse it.
     pub wrong_usage: Option<WrongUsage>,
 }
@@ -211,9 +219,15 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
         ServerName::try_from(name.to_owned()).map_err(|_| TlsError::Name(name.to_owned()))?;
     let builder =
         ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let mut expiries = Vec::new();
     let servers = match (&options.ca, options.verify) {
         (_, false) => Servers::any(provider()),
-        (Some(ca), true) => Servers::signed_by(Pem::read(ca)?.certificates()?, provider())?,
+        (Some(ca), true) => {
+            let authorities = Pem::read(ca)?.certificates()?;
+            expiries.extend(Expiry::of_authorities(&ca.to_string_lossy(), &authorities));
+
+            Servers::signed_by(authorities, provider())?
+        }
         (None, true) => {
             // If this read fails, handshakes have it repeated.
             tocsin_service::trust::system::load();
@@ -221,17 +235,18 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
         }
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(servers));
-    let mut expiry = None;
     let mut wrong_usage = None;
     let config = match (&options.certificate, &options.key) {
         (Some(certificate), Some(path)) => {
             let own = Pem::read(certificate)?.with_key(&Pem::read(path)?)?;
-            expiry = Expiry::of(&certificate.to_string_lossy(), &own.cert);
+            expiries.extend(Expiry::of(&certificate.to_string_lossy(), &own.cert));
             wrong_usage = certificate::lacks_client_auth(own.end_entity_cert()?)
                 .then(|| WrongUsage(certificate.clone()));
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
         }
         _ => builder.with_no_client_auth(),
     };
-    Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name, expiry, wrong_usage })
+
+    let connector = TlsConnector::from(Arc::new(config));
+    Ok(TlsClient { connector, name, expiries: expiries.into(), wrong_usage })
 }

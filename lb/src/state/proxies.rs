@@ -225,15 +225,16 @@ impl Topology {
         added
     }
 
-    /// The certificates in use: on frontends, on the stats listener and towards servers.
+    /// The certificates and CAs in use: on frontends, on the stats listener and towards servers.
     pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
         let binds = self.frontends.iter().flat_map(|frontend| frontend.binds.iter());
         let listeners = binds.chain(self.stats_binds.iter()).filter_map(|bind| bind.tls.as_ref());
         let served = listeners.flat_map(|listener| listener.expiries.iter().cloned());
 
         let servers = self.backends.iter().flat_map(|backend| &backend.servers);
-        let presented = servers.filter_map(|server| server.tls().ok()??.expiry.clone());
-        Expiry::by_file(served.chain(presented).collect())
+        let towards_servers =
+            servers.filter_map(|server| Some(server.tls().ok()??.expiries.to_vec())).flatten();
+        Expiry::by_file(served.chain(towards_servers).collect())
     }
 
     /// What a frontend has become, as the state they share tells; None if it is no more.

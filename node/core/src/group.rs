@@ -14,7 +14,7 @@ use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use jiff::Timestamp;
 
-pub use keys::{ByKey, GroupKeys};
+pub use keys::{ByKey, GroupKeys, KeySet};
 pub use members::{Found, Mark};
 pub use timer::Activity;
 pub(crate) use timer::is_same_tick;

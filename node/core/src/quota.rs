@@ -35,6 +35,8 @@ pub struct QuotaUsage {
     pub max: usize,
     /// What is held or withheld.
     pub used: usize,
+    /// See [`Quota::withhold`].
+    pub withheld: usize,
     /// Whether only the reserve is left.
     pub is_full: bool,
     /// The consumers that may not use the reserve and what they hold, the largest first.
@@ -137,6 +139,7 @@ impl Quota {
         QuotaUsage {
             max: self.common + self.reserve,
             used: self.used + self.withheld,
+            withheld: self.withheld,
             is_full: !self.has_room(1),
             large,
         }

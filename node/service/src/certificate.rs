@@ -43,6 +43,12 @@ impl Expiry {
         periods.map(|(begin, end)| Self::of_period(file, begin, end)).min()
     }
 
+    /// The latest expiry in a file of CAs, where a retired CA often stays beside its successor.
+    #[must_use]
+    pub fn of_authorities(file: &str, authorities: &[CertificateDer<'_>]) -> Option<Self> {
+        authorities.chunks(1).filter_map(|authority| Self::of(file, authority)).max()
+    }
+
     pub(crate) fn of_period(file: &str, begin: Timestamp, end: Timestamp) -> Self {
         let notice = (end.duration_since(begin) / 4).clamp(SignedDuration::ZERO, NOTICE_MAX);
 

@@ -2,6 +2,7 @@
 
 mod actor;
 mod audit;
+mod digest;
 mod file;
 mod hash;
 mod login;
@@ -9,6 +10,7 @@ mod policy;
 
 pub use actor::Actor;
 pub(crate) use audit::SilenceAudit;
+pub(crate) use digest::logins_digest;
 pub(crate) use file::AccessFile;
 pub use hash::TokenHash;
 pub(crate) use login::{LoginFailure, LoginMethod, authenticate, header_text};

@@ -10,8 +10,8 @@ use tocsin_core::rights::{Rights, Role};
 use tocsin_service::mistake::{Mistakes, nearest};
 use tocsin_service::yaml::{Field, Reading, Section};
 
-use super::TokenHash;
 use super::actor::Principal;
+use super::{TokenHash, digest};
 use crate::config::own;
 
 /// Stands for all names in `users` and `proxy_users`.
@@ -23,6 +23,8 @@ pub(crate) struct AccessPolicy {
     pub(super) tokens: HashMap<TokenHash, String>,
     pub(super) proxy: Option<SsoProxy>,
     grants: Vec<AccessGrant>,
+    /// Equal for files that say the same in another order or grouping.
+    pub(super) digest: u64,
 }
 
 pub(super) struct SsoProxy {
@@ -84,11 +86,32 @@ impl AccessPolicy {
             root.mistake("no grants, so every request would be refused; list at least one");
         }
 
-        Self { tokens, proxy: proxy.as_ref().and_then(SsoProxy::read), grants }
+        let proxy = proxy.as_ref().and_then(SsoProxy::read);
+        let facts = tokens
+            .iter()
+            .map(|(hash, name)| digest::of_words(&["token", name, &hash.to_string()]))
+            .chain(proxy.iter().flat_map(SsoProxy::facts))
+            .chain(grants.iter().flat_map(AccessGrant::facts));
+        let digest = digest::of_set(facts);
+
+        Self { tokens, proxy, grants, digest }
     }
 }
 
 impl SsoProxy {
+    /// A digest for each secret, with the headers that the secret vouches for.
+    fn facts(&self) -> impl Iterator<Item = u64> {
+        self.secrets.iter().map(|secret| {
+            digest::of_words(&[
+                "proxy",
+                &secret.to_string(),
+                self.secret_header.as_str(),
+                self.user_header.as_str(),
+                self.groups_header.as_ref().map_or("", HeaderName::as_str),
+            ])
+        })
+    }
+
     /// `None` only after a mistake was reported.
     fn read(section: &Section<'_>) -> Option<Self> {
         for key in ["secret_hash", "user_header"].into_iter().filter(|key| !section.has(key)) {
@@ -133,6 +156,26 @@ impl AccessGrant {
                         || groups.iter().any(|group| self.proxy_groups.contains(*group))
                 }
             }
+    }
+
+    /// A digest for each pair of a role and its holder.
+    fn facts(&self) -> Vec<u64> {
+        let lists = [
+            ("users", &self.users),
+            ("tokens", &self.tokens),
+            ("proxy_users", &self.proxy_users),
+            ("proxy_groups", &self.proxy_groups),
+        ];
+        let holders = lists
+            .into_iter()
+            .flat_map(|(key, names)| names.iter().map(move |name| (key, name.as_str())))
+            .chain(self.anonymous.then_some(("anonymous", "")));
+
+        let scope = &self.scope.to_string();
+        let facts = holders.flat_map(|(key, name)| {
+            self.roles.iter().map(move |role| digest::of_words(&[key, name, role.as_str(), scope]))
+        });
+        facts.collect()
     }
 
     fn read(section: &Section<'_>, tokens: &[&str], proxy: Option<&Section<'_>>) -> Self {

@@ -60,7 +60,7 @@ pub(crate) use reload::rehearsal::rehearsal_warnings;
 pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
-pub use state::limits::{LimitKind, LimitStatus};
+pub use state::limits::{HistoryLimit, LimitKind, LimitStatus};
 pub(crate) use state::losses::{Loss, LossKind};
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};

@@ -1,11 +1,12 @@
 //! Findings about this node's own flags, files and limits.
 
 use jiff::Timestamp;
+use tocsin_core::timeline::TIMELINES_MAX;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::{Code, Finding};
 
 use crate::config::teams::{Effect, TeamProblem};
-use crate::engine::{FileProblems, LimitStatus};
+use crate::engine::{FileProblems, HistoryLimit, LimitStatus};
 
 /// Teams with a finding of their own.
 const TEAMS_MAX: usize = 20;
@@ -18,6 +19,7 @@ pub(super) struct LocalState {
     pub(super) flag_mistakes: Vec<String>,
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
+    pub(super) history_limit: Option<HistoryLimit>,
     pub(super) files: FileProblems,
     pub(super) team_problems: Vec<TeamProblem>,
     /// The certificates in use.
@@ -102,14 +104,21 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
     }
 
     for limit in state.limits.iter().filter(|limit| limit.usage.is_full) {
+        let remedy = if limit.is_held_by_past_groups() {
+            "Raise --memory.limit on one node at a time."
+        } else {
+            "Reduce the largest consumers, which the metric `tocsin_limit_consumer_ratio` lists."
+        };
+
         findings.push(Finding::new(
             Code::LimitReached,
             limit.kind.label(),
             &format!("{}: {limit}.", limit.kind.effect()),
             &limit.advice(),
-            "Reduce the largest consumers, which the metric `tocsin_limit_consumer_ratio` lists.",
+            remedy,
         ));
     }
+    findings.extend(state.history_limit.map(full_history));
 
     for expiry in &state.certificates {
         findings.extend(Finding::of_certificate(node, expiry, now));
@@ -195,6 +204,27 @@ pub(super) fn first_of(lines: &[String]) -> Option<String> {
         (first, []) => first.clone(),
         (first, others) => format!("{first} (and {} more)", others.len()),
     })
+}
+
+fn full_history(limit: HistoryLimit) -> Finding {
+    let (cause, remedy) = match limit {
+        HistoryLimit::Memory(bytes) => (
+            format!("It fills its share of --memory.limit, which is {} MiB.", bytes >> 20),
+            "Raise --memory.limit, or wait until old entries expire.",
+        ),
+        HistoryLimit::Count => (
+            format!("It has {TIMELINES_MAX} entries, the most for any --memory.limit."),
+            "Look for a label whose value keeps changing, or wait until old entries expire.",
+        ),
+    };
+
+    Finding::new(
+        Code::HistoryFull,
+        "",
+        "The history is full, and records no new alerts.",
+        &format!("{cause} Notifications are not affected."),
+        remedy,
+    )
 }
 
 fn invalid_credentials(node: &str, port: &str, error: &str) -> Finding {

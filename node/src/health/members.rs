@@ -26,6 +26,8 @@ pub(super) struct PeerReport {
     pub(super) config_hash: u64,
     pub(super) secrets_digest: u64,
     pub(super) file_names_digest: Option<u64>,
+    /// Covers users, tokens and grants. Releases up to 1.4.0 send none.
+    pub(super) logins_digest: Option<u64>,
     /// The hash of each team's version.
     #[serde(default)]
     pub(super) teams: BTreeMap<String, u64>,
@@ -88,7 +90,7 @@ pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
     for check in [starting, stuck, storage, clock, reload, unknown] {
         findings.extend(live.iter().copied().filter_map(check));
     }
-    for compare in [versions, configurations, secrets, secret_files, silence_files] {
+    for compare in [versions, configurations, secrets, secret_files, silence_files, logins] {
         findings.extend(compare(&live));
     }
     findings
@@ -260,6 +262,20 @@ fn silence_files(nodes: &[&Node]) -> Option<Finding> {
             COPY_FILES,
         )
     })
+}
+
+fn logins(nodes: &[&Node]) -> Option<Finding> {
+    let digest = |node: &Node| node.report.as_ref()?.logins_digest;
+    let groups = differing(nodes.iter().filter_map(|node| Some((&*node.name, digest(node)?))))?;
+    let names = Vec::from_iter(groups.into_iter().map(|(_, names)| names)).join("; another on ");
+
+    Some(Finding::new(
+        Code::LoginsDiffer,
+        "",
+        "The nodes' users, tokens or grants differ.",
+        &format!("One version is in effect on {names}. A removed login may still work."),
+        "Copy the same access file and the same users of `web.yml` to all nodes.",
+    ))
 }
 
 fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {

@@ -67,6 +67,8 @@ pub(crate) struct Health {
     backlog: Mutex<Option<CachedBacklog>>,
     arrivals: Mutex<Arrivals>,
     refusals: Refusals,
+    /// See [`PeerReport::logins_digest`].
+    logins_digest: Mutex<Option<u64>>,
     /// Since when some peer has been unreachable in either direction.
     disconnected_since: Mutex<Option<Instant>>,
 }
@@ -95,6 +97,7 @@ impl Health {
             backlog: Mutex::default(),
             arrivals: Mutex::default(),
             refusals: Refusals::default(),
+            logins_digest: Mutex::default(),
             disconnected_since: Mutex::default(),
         }
     }
@@ -128,10 +131,10 @@ impl Health {
         }
     }
 
-    /// The certificates in use on the web port and the cluster port, and the cluster's authorities.
+    /// The certificates and CAs in use on the web port and the cluster port.
     pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
         let mut expiries = self.engine.cluster().credentials().expiries;
-        expiries.extend(self.gate.as_ref().and_then(|gate| gate.expiry()));
+        expiries.extend(self.gate.iter().flat_map(|gate| gate.expiries()));
         Expiry::by_file(expiries)
     }
 
@@ -143,6 +146,10 @@ impl Health {
 
         let json = serde_json::to_vec(&report).expect("all keys are strings");
         cluster.publish_report(json.into());
+    }
+
+    pub(crate) fn set_logins_digest(&self, digest: u64) {
+        *self.logins_digest.lock() = Some(digest);
     }
 
     pub(crate) fn record_arrival(&self, arrival: Arrival) {
@@ -225,6 +232,7 @@ impl Health {
             config_hash: config.cfg_hash,
             secrets_digest: config.secrets_digest,
             file_names_digest: Some(config.file_names_digest),
+            logins_digest: *self.logins_digest.lock(),
             teams: config.teams.hashes.clone(),
             refusals: self.refusals.recent(self.engine.now()),
             process: Process {
@@ -248,6 +256,7 @@ impl Health {
             flag_mistakes: self.engine.flag_mistakes(),
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),
+            history_limit: self.engine.history_limit(),
             files: self.engine.file_problems(),
             team_problems: self.engine.config().teams.problems.clone(),
             certificates: self.certificate_expiries(),

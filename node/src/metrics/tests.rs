@@ -71,9 +71,10 @@ async fn metrics(
         ..tocsin_cluster::Options::default()
     };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+    let silences = SilenceTable::new(Arc::clone(&clock), options.data_retention);
     let cluster = Cluster::start(cluster, Vec::new(), clock.into(), Default::default()).await;
     let registry = Arc::clone(cluster.unwrap().registry());
-    let counts = EngineCounters::new(&registry, options.features, &SilenceTable::default());
+    let counts = EngineCounters::new(&registry, options.features, &silences);
     counts.configured(&integrations.iter().copied().collect());
     (Metrics::new(registry, options), counts)
 }

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::access::AccessFile;
+use crate::access::{AccessFile, logins_digest};
 use crate::api::{self, ApiError, Endpoint, plain_response};
 use crate::app::{App, HttpRequest, Query, unescape};
 use crate::engine::Handle;
@@ -430,8 +430,9 @@ async fn publish_health(web: Web, gate: Option<Arc<Gate>>) {
         if let Some(gate) = &gate {
             gate.refresh().await;
         }
-        web.guard.refresh(&web.app).await;
+        let policy = web.guard.refresh(&web.app).await;
 
+        web.app.health.set_logins_digest(logins_digest(gate.as_deref(), policy.as_deref()));
         web.app.health.publish();
         cadence::pause(crate::health::PUBLISH_EVERY).await;
     }

@@ -158,3 +158,82 @@ fn the_certificate_in_use_is_named_until_it_is_renewed() {
     site.write("n0.secret", "short");
     site.finds(site.stats, "credentials_invalid", "cluster port of n0");
 }
+
+#[test]
+fn a_lapsing_ca_is_named_unless_its_file_has_a_successor() {
+    let mut site = Site::new(1);
+    let end: Timestamp = from_now(86_400).parse().expect("a time");
+    let end = rcgen::date_time_ymd(1970, 1, 1) + end.as_duration().unsigned_abs();
+    let lapsing = Issued::ca("lapsing", |params| params.not_after = end);
+    let issued = lapsing.sign("localhost", |_| {});
+    site.write("tls.key", &issued.key.serialize_pem());
+    site.write("tls.crt", &issued.pem());
+
+    let ca_files = ["node-clients.crt", "lb-clients.crt", "lb-servers.crt"];
+    ca_files.iter().for_each(|file| site.write(file, &lapsing.pem()));
+    site.write(
+        "web.yml",
+        "tls_server_config: {cert_file: tls.crt, key_file: tls.key, \
+         client_ca_file: node-clients.crt, client_auth_type: VerifyClientCertIfGiven}",
+    );
+    site.restart(0, &["--web.config.file=web.yml"]);
+    site.restart_balancer_with(&format!(
+        "frontends: [{{bind: ['127.0.0.1:{}'], tls: {{cert_file: tls.crt, key_file: tls.key, \
+         client_ca: lb-clients.crt, verify: optional}}}}]\n\
+         backends: [{{health_check: {{interval: 300ms}}, servers: [{{address: '127.0.0.1:{}', \
+         tls: {{ca_file: lb-servers.crt, server_name: localhost}}}}]}}]\n",
+        site.frontend, site.nodes[0].port,
+    ));
+
+    // A balancer that verifies clients hides the nodes' findings on its stats port.
+    site.write("client.yml", "tls_config: {insecure_skip_verify: true}");
+    let node = format!("https://127.0.0.1:{}", site.nodes[0].port);
+    let doctor = [&node, "--http.config.file=client.yml"];
+    for file in ca_files {
+        site.wait_for(&doctor, |report| has(report, "certificate_expiring", file));
+    }
+
+    let bundle = lapsing.pem() + &Issued::ca("successor", |_| {}).pem();
+    ca_files.iter().for_each(|file| site.write(file, &bundle));
+    site.balancer.as_ref().expect("it runs").signal("HUP");
+    site.wait_for(&doctor, is_healthy);
+}
+
+#[test]
+fn differing_logins_are_a_warning_whatever_their_order_and_salt() {
+    let [ann, bob] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
+    let access = format!(
+        "tokens: {{ann: '{ann}', bob: '{bob}'}}\n\
+         grants: [{{roles: [admin], tokens: [ann, bob]}}, {{roles: [viewer], anonymous: true}}]"
+    );
+    let reordered = format!(
+        "# The same grants.\n\
+         grants: [{{roles: [viewer], anonymous: true}}, {{roles: [admin], tokens: [bob]}}, \
+         {{roles: [admin], tokens: [ann]}}]\ntokens: {{bob: '{bob}', ann: '{ann}'}}"
+    );
+    let hash = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
+    let web = format!("basic_auth_users: {{eve: '{hash}'}}");
+    let salted = web.replace("EuYW", "AAAA");
+
+    let mut site = Site::new(2);
+    site.start();
+    for (index, access, web) in [(0, &access, &web), (1, &reordered, &salted)] {
+        site.write(&format!("access{index}.yml"), access);
+        site.write(&format!("web{index}.yml"), web);
+        let access_flag = format!("--web.access-file=access{index}.yml");
+        site.restart(index, &[&access_flag, &format!("--web.config.file=web{index}.yml")]);
+    }
+
+    let port = site.nodes[0].port;
+    for (file, original, changed) in [
+        ("access0.yml", &access, access.replace("[ann, bob]", "[ann]")),
+        ("access0.yml", &access, access.replace(&bob, &bob.replace('b', "c"))),
+        ("web0.yml", &web, web.replace("eve", "mallory")),
+        ("web0.yml", &web, format!("{web}\nread_only_users: [eve]")),
+    ] {
+        site.wait_for(&[&url(port)], is_healthy);
+        site.write(file, &changed);
+        site.finds(port, "logins_differ", "on n0; another on n1");
+        site.write(file, original);
+    }
+}

@@ -1,6 +1,7 @@
 //! One node: flags, reloads, bad input, limits, clients and the web UI.
 
 mod acknowledge;
+mod ageing;
 mod bad_input;
 mod certificates;
 mod check;

@@ -196,9 +196,24 @@ impl Server {
         format!("{}://localhost:{}{path}", self.scheme, self.port)
     }
 
-    /// Replaces the rest of the script.
-    pub fn reply_from_now(&self, reply: Reply) {
-        *self.state.replies.lock().unwrap() = [reply].into();
+    /// Replaces the rest of the script. Returns the number of requests that got earlier replies.
+    pub fn reply_from_now(&self, reply: Reply) -> usize {
+        let mut replies = self.state.replies.lock().unwrap();
+        *replies = [reply].into();
+
+        self.count()
+    }
+
+    /// The number of requests so far.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.state.seen.lock().unwrap().len()
+    }
+
+    /// The requests after the first `count`.
+    #[must_use]
+    pub fn seen_since(&self, count: usize) -> Vec<Seen> {
+        self.state.seen.lock().unwrap()[count..].to_vec()
     }
 
     /// All requests so far.
@@ -233,9 +248,9 @@ impl State {
     async fn serve(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
         let mut buffer = Vec::new();
         while let Some(seen) = read_request(&mut stream, &mut buffer).await {
-            self.seen.lock().unwrap().push(seen);
             let reply = {
                 let mut replies = self.replies.lock().unwrap();
+                self.seen.lock().unwrap().push(seen);
                 let next = replies.pop_front().expect("a script has at least one answer");
                 if replies.is_empty() {
                     replies.push_back(next.clone());

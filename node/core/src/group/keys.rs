@@ -3,7 +3,7 @@
 use std::hash::BuildHasher as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::{DefaultHashBuilder, HashSet, HashTable};
 
 /// Shared by the groups and by the records of their notifications, which outlive them. With `group_by: [...]` a key is
 /// the largest part of either.
@@ -15,6 +15,24 @@ pub struct GroupKeys {
 
 /// Rows, each after the [`GroupKeys::hash`] of its key. Posts wait while such a table grows, and hashing a million keys again takes a second.
 pub type ByKey<T> = HashTable<(u64, T)>;
+
+/// Some keys of [`GroupKeys`], compared by their addresses. Valid until [`GroupKeys::sweep`].
+#[derive(Debug)]
+pub struct KeySet(HashSet<usize>);
+
+impl KeySet {
+    /// Whether the set has this shared key.
+    #[must_use]
+    pub fn contains(&self, key: &Arc<str>) -> bool {
+        self.0.contains(&key.as_ptr().addr())
+    }
+}
+
+impl<'a> FromIterator<&'a Arc<str>> for KeySet {
+    fn from_iter<I: IntoIterator<Item = &'a Arc<str>>>(keys: I) -> Self {
+        Self(keys.into_iter().map(|key| key.as_ptr().addr()).collect())
+    }
+}
 
 impl GroupKeys {
     /// For a [`ByKey`].
@@ -30,10 +48,15 @@ impl GroupKeys {
         entry.or_insert_with(|| (hash, key.into())).get().clone()
     }
 
-    /// The bytes of all keys.
+    /// Estimated memory of the keys that are not in `current`.
     #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.lock().iter().map(|(_, key)| key.len()).sum()
+    pub fn past_bytes(&self, current: &KeySet) -> usize {
+        /// The entry in the map, and the header of the text.
+        const KEY_BYTES: usize = 72;
+
+        let texts = self.lock();
+        let past = texts.iter().filter(|(_, key)| !current.contains(key));
+        past.map(|(_, key)| KEY_BYTES + key.len()).sum()
     }
 
     /// Frees the keys that nobody holds.

@@ -24,7 +24,7 @@ pub struct Silencer {
     free_lists: Vec<ListId>,
     /// The slots by the version that added their silences.
     arrivals: BTreeMap<u64, Slot>,
-    /// Rises with each new identity.
+    /// Rises with each added or removed silence.
     version: u64,
     cache: HashMap<Fingerprint, Matches>,
     /// The acknowledgements by their alerts.
@@ -97,6 +97,9 @@ impl Silencer {
         }
         self.arrivals.remove(&indexed.version);
         self.free.push(slot);
+
+        // Each alert's next lookup drops the silence from the cache.
+        self.version += 1;
     }
 
     /// Removes an alert that no longer exists from the cache.
@@ -120,12 +123,6 @@ impl Silencer {
     #[must_use]
     pub fn remembered(&self) -> usize {
         self.cache.len()
-    }
-
-    /// The number of new identities so far, upstream's version.
-    #[must_use]
-    pub fn version(&self) -> u64 {
-        self.version
     }
 
     /// The active silences that match the alert, ordered by identity. Labels of a fingerprint never change.
@@ -296,7 +293,7 @@ mod tests {
         silencer.put(silence("c", &["host=db"], (0, 20)));
         check(&mut silencer, "host=web-1.x", 5, "b");
         check(&mut silencer, "host=db", 5, "c");
-        assert_eq!((silencer.len(), silencer.remembered(), silencer.version()), (2, 2, 3));
+        assert_eq!((silencer.len(), silencer.remembered()), (2, 2));
         silencer.forget(labels("host=db").fingerprint());
         assert_eq!(silencer.remembered(), 1);
     }

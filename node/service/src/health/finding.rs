@@ -64,6 +64,7 @@ codes! {
     SecretsDiffer = "secrets_differ", Warning, "The secrets in the nodes' configurations differ.";
     SecretFilesDiffer = "secret_files_differ", Warning,
         "The nodes use different file paths for a destination or a secret.";
+    LoginsDiffer = "logins_differ", Warning, "The nodes' users, tokens or grants differ.";
     FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
@@ -89,6 +90,7 @@ codes! {
     AlertsExpired = "alerts_expired", Error, "Firing alerts have already expired when they arrive.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
+    HistoryFull = "history_full", Note, "New alerts get no history.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
     FileHangs = "file_hangs", Warning, "Access to a file hangs.";
@@ -176,8 +178,8 @@ impl Finding {
                 file,
                 &format!("A certificate of {user} {state}."),
                 &format!("The certificate in use, loaded from {file}, is valid until {end}."),
-                "Replace the certificate and its key. Nodes load the new files automatically; a \
-                 balancer needs a reload.",
+                "Replace the certificate and its key, or add a new CA to a file of CAs. Nodes \
+                 load the new files automatically; a balancer needs a reload.",
             )
         })
     }

@@ -3,6 +3,7 @@
 //! says why, and it is tried again every few seconds: the cause may be a file's rights, or a missing file.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -16,7 +17,7 @@ use tracing::{debug, warn};
 
 use super::{
     Body,
-    settings::{self, RateLimit, WebSettings},
+    settings::{self, RateLimit, TlsSettings, WebSettings},
     tls::{self, TlsError},
     users::{Passwords, credentials},
 };
@@ -54,6 +55,7 @@ pub enum GateError {
 struct Loaded {
     settings: WebSettings,
     tls: Option<Arc<ServerConfig>>,
+    expiries: Vec<Expiry>,
     stamps: Vec<Stamp>,
     /// When the current files could last not be read, and why.
     failed: Option<(Instant, String)>,
@@ -84,10 +86,10 @@ impl Gate {
         self.current().tls.clone()
     }
 
-    /// The expiry of the certificate that the next handshake presents.
+    /// The expiries of the certificate that the next handshake presents, and of the clients' CA.
     #[must_use]
-    pub fn expiry(&self) -> Option<Expiry> {
-        self.current().settings.tls.as_ref()?.certificate.expiry()
+    pub fn expiries(&self) -> Vec<Expiry> {
+        self.current().expiries.clone()
     }
 
     /// Whether the files have changed and are invalid, so that the previous ones stay in use.
@@ -100,6 +102,12 @@ impl Gate {
     #[must_use]
     pub fn user_names(&self) -> Vec<String> {
         self.current().settings.users.iter().map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The names in `read_only_users`.
+    #[must_use]
+    pub fn read_only_users(&self) -> BTreeSet<String> {
+        self.current().settings.read_only.clone()
     }
 
     /// Whether HTTP/2 is offered over TLS.
@@ -202,6 +210,7 @@ fn load_if_changed(path: &Path, previous: &Loaded, now: Instant) -> Option<Loade
         Loaded {
             settings: previous.settings.clone(),
             tls: previous.tls.clone(),
+            expiries: previous.expiries.clone(),
             stamps,
             failed: Some((now, why)),
         }
@@ -219,7 +228,9 @@ fn load(path: &Path) -> Result<Loaded, GateError> {
         Some(tls) => Some(Arc::new(tls::server_config(tls, settings.http2)?)),
         None => None,
     };
-    Ok(Loaded { settings, tls, stamps, failed: None })
+    let expiries = settings.tls.iter().flat_map(TlsSettings::expiries).collect();
+
+    Ok(Loaded { settings, tls, expiries, stamps, failed: None })
 }
 
 fn reload(path: &Path, previous: &WebSettings) -> Result<Loaded, GateError> {

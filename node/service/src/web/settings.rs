@@ -9,6 +9,7 @@ use std::{
 
 use http::{HeaderName, HeaderValue};
 
+use crate::certificate::Expiry;
 use crate::{
     mistake::{Code, Mistake, Mistakes},
     pem::{Pem, PemError},
@@ -57,6 +58,20 @@ pub struct RateLimit {
     pub interval: Duration,
     /// Requests allowed at once.
     pub burst: u32,
+}
+
+impl TlsSettings {
+    /// The expiry of the certificate, and that of the CA if it verifies clients.
+    pub(super) fn expiries(&self) -> impl Iterator<Item = Expiry> {
+        let skips_ca = matches!(
+            self.client_auth,
+            ClientAuth::None | ClientAuth::Request | ClientAuth::RequireAny
+        );
+        let ca = self.client_ca.as_ref().filter(|_| !skips_ca);
+        let of_ca = ca.and_then(|ca| Expiry::of_authorities(&ca.place, &ca.certificates().ok()?));
+
+        self.certificate.expiry().into_iter().chain(of_ca)
+    }
 }
 
 /// `tls_server_config`, with files already read.

@@ -158,7 +158,8 @@ impl Shared {
             let is_notified = messages.iter().any(|message| message.lists(member.hash));
             Seen { member, key, sum, is_notified }
         });
-        let outdated = self.tables.timelines.outdated(seen, group.at);
+        let may_start = self.history_limit().is_none();
+        let outdated = self.tables.timelines.outdated(seen, group.at, may_start);
         if outdated.is_empty() {
             return;
         }

@@ -16,7 +16,7 @@ use crate::engine::read::backlog::Backlog;
 use crate::engine::read::totals::Totals;
 use crate::engine::reload::this_node::Reloader;
 use crate::engine::state::Shared;
-use crate::engine::state::limits::LimitStatus;
+use crate::engine::state::limits::{HistoryLimit, LimitStatus};
 use crate::options::Options;
 use crate::trace::Sink;
 
@@ -92,6 +92,12 @@ impl Handle {
     #[must_use]
     pub fn limits(&self) -> Vec<LimitStatus> {
         self.shared.limits()
+    }
+
+    /// Why new alerts get no timeline, if the history is full.
+    #[must_use]
+    pub fn history_limit(&self) -> Option<HistoryLimit> {
+        self.shared.history_limit()
     }
 
     /// The alerts on their way to receivers. Reads all alerts and ledgers.

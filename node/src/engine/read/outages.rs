@@ -12,9 +12,7 @@ use tocsin_core::matcher::Matchers;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
-use tocsin_core::timeline::{
-    self, EndCause, Event, EventKind, Observation, TIMELINES_MAX, Timeline,
-};
+use tocsin_core::timeline::{self, EndCause, Event, EventKind, Observation, Timeline};
 
 use crate::engine::state::Shared;
 use crate::engine::tables::pairs::Iter as PairIter;
@@ -236,14 +234,11 @@ impl Shared {
     }
 
     fn gaps(&self, found: &FoundOutages) -> Vec<String> {
-        let timelines = self.tables.timelines.len();
-        let kept_for = timeline::kept_for(timelines);
+        let kept_for = timeline::kept_for(self.tables.timelines.len());
         let mut gaps = Vec::new();
 
-        if timelines >= TIMELINES_MAX {
-            gaps.push(format!(
-                "The history is full, so alerts beyond {TIMELINES_MAX} are missing."
-            ));
+        if self.history_limit().is_some() {
+            gaps.push("The history is full, so new alerts are missing.".to_owned());
         }
         if found.expired.is_some() {
             gaps.push(format!(

@@ -12,7 +12,6 @@ use tocsin_core::ledger::Moment;
 use tocsin_core::matcher::Mode;
 use tocsin_core::nflog::{self};
 use tocsin_core::route::Route;
-use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::{Job, Subject};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -153,7 +152,6 @@ impl Shared {
                 self.options.memory.alerts(),
                 teams,
             );
-            self.charge_history();
         }
 
         let receivers = active.config.receivers.iter();
@@ -220,7 +218,7 @@ impl Shared {
 
     /// Users no longer see silences that ended before this time.
     pub(in crate::engine) fn silences_since(&self) -> Timestamp {
-        time::sub(self.clock.now(), self.options.data_retention)
+        self.tables.silences.listed_since()
     }
 
     /// Forgets what is no longer needed.
@@ -228,7 +226,8 @@ impl Shared {
         self.note_that_up();
         self.store_expiries(None);
         self.tables.group_keys.sweep();
-        self.charge_history();
+        self.charge_past_groups();
+        self.tables.silences.retire_unlisted();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.tables.alerts.take_expired(self.clock.now()) {
             self.tables.silences.forget(alert);

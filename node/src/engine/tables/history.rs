@@ -8,7 +8,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
-use tocsin_core::group::GroupKeys;
+use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::history::{Attempt, History, Outcome, SENDER_LOST};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
@@ -124,6 +124,11 @@ impl HistoryTable {
 
     pub(super) fn keys(&self) -> impl Iterator<Item = String> {
         self.lock().keys()
+    }
+
+    /// Estimated memory of the records whose groups are not in `current`, without the groups' keys.
+    pub(in crate::engine) fn past_bytes(&self, current: &KeySet) -> usize {
+        self.lock().past_bytes(current, |body| body.len())
     }
 
     /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.

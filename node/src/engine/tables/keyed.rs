@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hashbrown::HashMap;
 use tocsin_cluster::{Kind, Record, Stamp};
-use tocsin_core::group::{ByKey, GroupKeys};
+use tocsin_core::group::{ByKey, GroupKeys, KeySet};
 
 use super::body;
 
@@ -35,6 +35,17 @@ impl<V> KeyedRows<V> {
 
     pub(super) fn len(&self) -> usize {
         self.by_integration.values().map(ByKey::len).sum()
+    }
+
+    /// Estimated memory of the rows whose groups are not in `current`, without the groups' keys.
+    /// `heap_bytes` is what a value points to.
+    pub(super) fn past_bytes(&self, current: &KeySet, heap_bytes: impl Fn(&V) -> usize) -> usize {
+        /// The entry in a map that is half full, and the rounding of two allocations.
+        const OVERHEAD_BYTES: usize = 48;
+
+        let row_bytes = OVERHEAD_BYTES + size_of::<KeyedRow<V>>();
+        let past = self.rows().filter(|row| !current.contains(&row.group_key));
+        past.map(|row| row_bytes + heap_bytes(&row.value)).sum()
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&KeyedRow<V>> {

@@ -8,7 +8,7 @@ use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
-use tocsin_core::group::GroupKeys;
+use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::EntryKey;
@@ -103,12 +103,18 @@ impl LedgerTable {
         self.inner.lock().by_group.keys().cloned().collect()
     }
 
-    /// Estimated memory of the ledgers, with the log entry and the attempts that each one has.
-    pub(in crate::engine) fn bytes(&self) -> usize {
-        const RECORDS_BYTES: usize = 768;
+    /// Estimated memory of the records whose groups are not in `current`, without the groups' keys.
+    pub(in crate::engine) fn past_bytes(&self, current: &KeySet) -> usize {
+        /// A group's entry in the map.
+        const GROUP_BYTES: usize = 80;
+        /// A [`StoredLedger`], and the header of its body.
+        const LEDGER_BYTES: usize = 88;
 
         let inner = self.inner.lock();
-        inner.by_group.values().flatten().map(|stored| RECORDS_BYTES + stored.body.len()).sum()
+        let past = inner.by_group.iter().filter(|(key, _)| !current.contains(key));
+        let bytes = |stored: &StoredLedger| LEDGER_BYTES + stored.body.len();
+
+        past.map(|(_, ledgers)| GROUP_BYTES + ledgers.iter().map(bytes).sum::<usize>()).sum()
     }
 
     /// The hashes of the alerts that some ledger needs.

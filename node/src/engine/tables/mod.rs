@@ -23,6 +23,7 @@ pub(super) mod timeline;
 pub(super) mod timeline_body;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tocsin_cluster::{Kind, OpaqueTable, Table, kind};
 use tocsin_core::group::GroupKeys;
@@ -53,9 +54,9 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// Empty tables.
+    /// Empty tables. `retention` is `--data.retention`.
     #[must_use]
-    pub fn new(clock: &Arc<dyn Clock>) -> Self {
+    pub fn new(clock: &Arc<dyn Clock>, retention: Duration) -> Self {
         let group_keys = Arc::default();
         let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys));
         let history = Arc::new(HistoryTable::new(&group_keys));
@@ -69,7 +70,7 @@ impl Tables {
         ));
         Self {
             alerts,
-            silences: Arc::default(),
+            silences: Arc::new(SilenceTable::new(Arc::clone(clock), retention)),
             log,
             ledgers,
             history,

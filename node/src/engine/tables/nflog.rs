@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
-use tocsin_core::group::GroupKeys;
+use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::Moment;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
@@ -72,6 +72,11 @@ impl LogTable {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Estimated memory of the records whose groups are not in `current`, without the groups' keys.
+    pub(in crate::engine) fn past_bytes(&self, current: &KeySet) -> usize {
+        self.lock().past_bytes(current, |entry| size_of_val(&*entry.hashes))
     }
 
     /// Every entry, each as it is when it is read.

@@ -19,6 +19,8 @@ pub(super) struct PairInterner {
     /// By symbol.
     entries: Vec<InternedPair>,
     free: Vec<u32>,
+    /// The length of all entries' texts.
+    text_bytes: usize,
     index: HashTable<u32>,
     hasher: DefaultHashBuilder,
     /// Parts of the hashes of pairs that came once.
@@ -81,13 +83,14 @@ impl InternedPair {
 impl PairInterner {
     /// The memory of the interned pairs.
     pub(super) fn bytes(&self) -> usize {
-        self.entries.iter().map(|entry| size_of::<InternedPair>() + entry.text.len()).sum()
+        self.index.len() * size_of::<InternedPair>() + self.text_bytes
     }
 
     pub(super) fn new() -> Self {
         Self {
             entries: Vec::new(),
             free: Vec::new(),
+            text_bytes: 0,
             index: HashTable::new(),
             hasher: DefaultHashBuilder::default(),
             seen_once: vec![0; SEEN_ONCE].into_boxed_slice(),
@@ -226,6 +229,8 @@ impl PairInterner {
 
     fn insert(&mut self, hash: u64, name: &str, value: &str) -> u32 {
         let entry = InternedPair::new(name, value);
+        self.text_bytes += entry.text.len();
+
         let symbol = match self.free.pop() {
             Some(symbol) => {
                 self.entries[symbol as usize] = entry;
@@ -254,6 +259,7 @@ impl PairInterner {
         if let Ok(found) = self.index.find_entry(hash, |&other| other == symbol) {
             found.remove();
         }
+        self.text_bytes -= entry.text.len();
         *entry = InternedPair::default();
         self.free.push(symbol);
     }

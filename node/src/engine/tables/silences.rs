@@ -2,14 +2,16 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
 use tocsin_core::silence::{Logins, RawMatcher, Silence, Silencer, State};
+use tocsin_core::time;
+use tocsin_service::clock::Clock;
 use tocsin_service::metrics::Counter;
 use tokio::sync::Notify;
 
@@ -18,10 +20,13 @@ use super::silence_body::{MatcherBody, MatcherSetBody, MeshSilence, SilenceBody}
 
 /// All silences, ended ones until their record expires.
 ///
-/// An ended silence is kept longer than users see it, so that no older copy with a later end can revive it: functions
-/// that take `since` leave out what ended before.
-#[derive(Default)]
+/// The record of a deleted silence stays until its original end, so that no older copy can revive
+/// the silence. Once users no longer see the silence, it is *retired*: only its bytes are kept.
+/// Functions that take `since` leave out what ended before, and all retired silences.
 pub struct SilenceTable {
+    clock: Arc<dyn Clock>,
+    /// How long users see a silence after its end.
+    retention: Duration,
     inner: Mutex<SilenceRows>,
     changed: Notify,
     /// Silences whose matchers do not compile: in records, and in upstream's file.
@@ -53,6 +58,7 @@ impl From<Unusable> for Malformed {
 #[derive(Default)]
 struct SilenceRows {
     rows: HashMap<Box<str>, SilenceRow>,
+    retired: HashMap<Box<str>, RetiredRow>,
     silencer: Silencer,
     /// The sum of [`Silence::compiled_bytes`].
     compiled_bytes: usize,
@@ -66,7 +72,68 @@ struct SilenceRow {
     silence: Arc<Silence>,
 }
 
+struct RetiredRow {
+    stamp: Stamp,
+    expires_at_ms: i64,
+    body: Box<[u8]>,
+}
+
+impl SilenceRow {
+    fn body(&self) -> Vec<u8> {
+        let expires_at = Timestamp::from_millisecond(self.expires_at_ms).unwrap_or_default();
+
+        encode(&self.silence, expires_at).encode_to_vec()
+    }
+}
+
+impl SilenceRows {
+    /// Removes a silence from the rows, the index and the share of regular expressions.
+    fn take(&mut self, id: &str) -> Option<SilenceRow> {
+        let row = self.rows.remove(id)?;
+
+        self.compiled_bytes -= row.silence.compiled_bytes();
+        self.silencer.remove(id);
+        self.version += 1;
+        Some(row)
+    }
+}
+
 impl SilenceTable {
+    pub(crate) fn new(clock: Arc<dyn Clock>, retention: Duration) -> Self {
+        Self {
+            clock,
+            retention,
+            inner: Mutex::default(),
+            changed: Notify::new(),
+            uncompiled: Default::default(),
+        }
+    }
+
+    /// Users no longer see silences that ended before this time.
+    pub(in crate::engine) fn listed_since(&self) -> Timestamp {
+        time::sub(self.clock.now(), self.retention)
+    }
+
+    /// Retires the silences that users no longer see.
+    pub(in crate::engine) fn retire_unlisted(&self) {
+        let since = self.listed_since();
+        let mut inner = self.lock();
+        let unlisted = inner.rows.iter().filter(|(_, row)| row.silence.ends_at <= since);
+
+        for id in Vec::from_iter(unlisted.map(|(id, _)| id.clone())) {
+            let Some(row) = inner.take(&id) else { continue };
+            let SilenceRow { stamp, expires_at_ms, .. } = row;
+            inner.retired.insert(id, RetiredRow { stamp, expires_at_ms, body: row.body().into() });
+        }
+    }
+
+    /// The silence with that identity, however long ago it ended.
+    pub(in crate::engine) fn stored(&self, id: &str) -> Option<Arc<Silence>> {
+        let retired = || decode(&self.read(id.as_bytes())?.body).ok().map(Arc::new);
+
+        self.get(id, Timestamp::MIN).or_else(retired)
+    }
+
     /// The silence with that identity, unless it ended before `since`.
     #[must_use]
     pub fn get(&self, id: &str, since: Timestamp) -> Option<Arc<Silence>> {
@@ -179,22 +246,42 @@ impl SilenceTable {
 
 impl Table for SilenceTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
+        let id = body::text(key).ok()?;
         let inner = self.lock();
-        let row = inner.rows.get(body::text(key).ok()?)?;
-        Some((row.stamp, row.expires_at_ms))
+
+        let listed = inner.rows.get(id).map(|row| (row.stamp, row.expires_at_ms));
+        listed.or_else(|| inner.retired.get(id).map(|row| (row.stamp, row.expires_at_ms)))
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let id = body::text(&record.key)?;
-        let silence = decode(&record.body).inspect_err(|error| {
+        let mesh: MeshSilence = body::decode(&record.body)?;
+        let stored = mesh.silence.as_ref().ok_or_else(missing_silence)?;
+        if stored.id != id {
+            return Err(Malformed("the silence's ID does not match the record's key".to_owned()));
+        }
+
+        // A start must not compile the expressions of all silences that were ever deleted.
+        if body::moment(stored.ends_at, "ends_at")? <= self.listed_since() {
+            let Record { stamp, expires_at_ms, .. } = *record;
+            let row = RetiredRow { stamp, expires_at_ms, body: record.body[..].into() };
+
+            let mut inner = self.lock();
+            if inner.take(id).is_some() {
+                self.changed.notify_one();
+            }
+            inner.retired.insert(id.into(), row);
+            return Ok(());
+        }
+
+        let silence = from_mesh(mesh).inspect_err(|error| {
             let matcher = matches!(error, Unusable::Matcher(_));
             self.uncompiled[0].add(u64::from(matcher));
         });
         let silence = Arc::new(silence?);
-        if *silence.id != *id {
-            return Err(Malformed("the silence's ID does not match the record's key".to_owned()));
-        }
+
         let mut inner = self.lock();
+        inner.retired.remove(id);
         inner.version += 1;
         inner.silencer.put(Arc::clone(&silence));
         // A new one cannot unmute anything.
@@ -210,33 +297,41 @@ impl Table for SilenceTable {
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
+        let id = body::text(key).ok()?;
         let inner = self.lock();
-        let row = inner.rows.get(body::text(key).ok()?)?;
-        let expires_at = Timestamp::from_millisecond(row.expires_at_ms).unwrap_or_default();
-        Some(Record {
-            kind: kind::SILENCE,
-            key: Bytes::copy_from_slice(key),
-            stamp: row.stamp,
-            expires_at_ms: row.expires_at_ms,
-            body: encode(&row.silence, expires_at).encode_to_vec().into(),
-        })
+
+        let (stamp, expires_at_ms, body) = match inner.rows.get(id) {
+            Some(row) => (row.stamp, row.expires_at_ms, row.body().into()),
+            None => {
+                let row = inner.retired.get(id)?;
+                (row.stamp, row.expires_at_ms, body::copy(&row.body))
+            }
+        };
+        Some(Record { kind: kind::SILENCE, key: body::copy(key), stamp, expires_at_ms, body })
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for (key, row) in &self.lock().rows {
-            visit(key.as_bytes(), row.stamp, row.expires_at_ms);
+        let inner = self.lock();
+
+        for (id, row) in &inner.rows {
+            visit(id.as_bytes(), row.stamp, row.expires_at_ms);
+        }
+        for (id, row) in &inner.retired {
+            visit(id.as_bytes(), row.stamp, row.expires_at_ms);
         }
     }
 
     fn remove(&self, key: &[u8]) {
         let Ok(id) = body::text(key) else { return };
         let mut inner = self.lock();
-        if let Some(old) = inner.rows.remove(id) {
-            inner.compiled_bytes -= old.silence.compiled_bytes();
-        }
-        inner.silencer.remove(id);
-        inner.version += 1;
+
+        inner.take(id);
+        inner.retired.remove(id);
     }
+}
+
+fn missing_silence() -> Malformed {
+    Malformed("silence is missing".to_owned())
 }
 
 /// Bytes of the stored form, which `--silences.max-silence-size-bytes` bounds.
@@ -310,7 +405,7 @@ pub(in crate::engine) fn decode(bytes: &[u8]) -> Result<Silence, Unusable> {
 /// # Errors
 /// As [`decode`].
 pub(in crate::engine) fn from_mesh(mesh: MeshSilence) -> Result<Silence, Unusable> {
-    let mut silence = mesh.silence.ok_or_else(|| Malformed("silence is missing".to_owned()))?;
+    let mut silence = mesh.silence.ok_or_else(missing_silence)?;
     if silence.matcher_sets.is_empty() && !silence.matchers.is_empty() {
         let matchers = std::mem::take(&mut silence.matchers);
         silence.matcher_sets.push(MatcherSetBody { matchers });

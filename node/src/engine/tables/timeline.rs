@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::report::{Days, Tally};
-use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, TIMELINES_MAX, Timeline};
+use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
 
 use super::body;
 use super::joined::Joined;
@@ -28,7 +28,7 @@ pub(in crate::engine) fn timeline_key(alert: Fingerprint, group: u64) -> Timelin
 /// Timelines that are read under one lock.
 const CHUNK: usize = 1024;
 
-/// The timelines by key. There may be [`TIMELINES_MAX`]: texts are interned, events stay encoded.
+/// The timelines by key. There may be very many: texts are interned, events stay encoded.
 #[derive(Default)]
 pub struct TimelineTable {
     inner: Mutex<TimelineRows>,
@@ -46,11 +46,13 @@ pub(in crate::engine) struct Seen<T> {
 struct TimelineRows {
     rows: HashMap<TimelineKey, TimelineRow>,
     pairs: PairInterner,
+    /// The sum of [`TimelineRow::bytes`].
+    row_bytes: usize,
 }
 
 impl Default for TimelineRows {
     fn default() -> Self {
-        Self { rows: HashMap::new(), pairs: PairInterner::new() }
+        Self { rows: HashMap::new(), pairs: PairInterner::new(), row_bytes: 0 }
     }
 }
 
@@ -64,6 +66,14 @@ struct TimelineRow {
 }
 
 impl TimelineRow {
+    /// Estimated memory, without the interned texts.
+    fn bytes(&self) -> usize {
+        const ROW_BYTES: usize = 128;
+
+        let (texts, story) = self.data.parts();
+        ROW_BYTES + texts.len() + story.len()
+    }
+
     fn timeline(&self) -> Timeline {
         // Never an error: it was read when it was stored.
         body::decode(self.data.parts().1).and_then(read).unwrap_or_default()
@@ -118,12 +128,9 @@ impl TimelineTable {
 
     /// Estimated memory of all timelines.
     pub(in crate::engine) fn bytes(&self) -> usize {
-        const ROW_BYTES: usize = 128;
-
         let rows = self.lock();
-        let parts = rows.rows.values().map(|row| row.data.parts());
-        rows.pairs.bytes()
-            + parts.map(|(texts, story)| ROW_BYTES + texts.len() + story.len()).sum::<usize>()
+
+        rows.pairs.bytes() + rows.row_bytes
     }
 
     /// One of them.
@@ -291,23 +298,21 @@ impl TimelineTable {
     }
 
     /// The timelines to which a look may add something, or whose records must be renewed.
+    /// Members without a timeline get an empty one if `may_start`.
     pub(in crate::engine) fn outdated<T>(
         &self,
         seen: impl Iterator<Item = Seen<T>>,
         now: Timestamp,
+        may_start: bool,
     ) -> Vec<(Seen<T>, Timeline, bool)> {
         let rows = self.lock();
-        let mut room = TIMELINES_MAX.saturating_sub(rows.rows.len());
         let outdated = |seen: Seen<T>| match rows.rows.get(&seen.key) {
             Some(row) => {
                 let is_old = row.is_old(now);
                 let may_change = seen.sum != row.sum || seen.is_notified || is_old;
                 may_change.then(|| (seen, row.timeline(), is_old))
             }
-            None => {
-                room = room.checked_sub(1)?;
-                Some((seen, Timeline::default(), false))
-            }
+            None => may_start.then(|| (seen, Timeline::default(), false)),
         };
         seen.filter_map(outdated).collect()
     }
@@ -341,6 +346,7 @@ impl TimelineRows {
 
     fn release(&mut self, row: Option<TimelineRow>) {
         if let Some(row) = row {
+            self.row_bytes -= row.bytes();
             self.pairs.release(row.data.parts().0);
         }
     }
@@ -362,7 +368,7 @@ impl Table for TimelineTable {
         let sum = read(body::decode(&body.story[..])?)?.sum();
         let Record { stamp, expires_at_ms, .. } = *record;
         let mut rows = self.lock();
-        let TimelineRows { rows, pairs } = &mut *rows;
+        let TimelineRows { rows, pairs, row_bytes } = &mut *rows;
         let texts = std::iter::once((&*body.receiver, &*body.route)).chain(labels);
 
         // Packing the same texts again would intern the labels that only this alert has.
@@ -375,7 +381,9 @@ impl Table for TimelineTable {
             }
         };
 
-        rows.insert(key, TimelineRow { stamp, sum, expires_at_ms, data });
+        let row = TimelineRow { stamp, sum, expires_at_ms, data };
+        *row_bytes += row.bytes();
+        *row_bytes -= rows.insert(key, row).map_or(0, |former| former.bytes());
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use tocsin_core::time;
 
 use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::tables::silences;
-use crate::engine::{AlertQuery, ApiVersion, LimitKind};
+use crate::engine::{AlertQuery, ApiVersion, HistoryLimit, LimitKind};
 use crate::options::Options;
 
 const CONFIG: &str = "
@@ -170,13 +170,100 @@ async fn one_post_cannot_outrun_the_charge_for_its_groups() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn history_beyond_its_share_leaves_less_room_for_large_consumers() {
+async fn past_groups_leave_less_room_for_large_consumers_and_are_named() {
     let (_world, node) = start().await;
-    let _key = node.shared.tables.group_keys.shared(&"x".repeat(40 << 20));
+    let _key = node.shared.tables.group_keys.shared(&"x".repeat(30 << 20));
     node.shared.sweep();
 
-    assert!(post(&node, runaway(0..2, 100_000)).await.contains("--memory.limit"));
+    let reason = post(&node, runaway(0..2, 100_000)).await;
+    assert!(
+        reason.contains("--memory.limit") && reason.contains("past groups use 94%"),
+        "{reason}"
+    );
     assert_eq!(node.fire(&["Small/a"]).await.invalid, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_past_group_is_charged_for_the_records_that_it_still_has() {
+    let (world, node) = start().await;
+    let past_bytes = async |duration| {
+        world.run(&[&node], duration).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+        node.shared.sweep();
+        node.shared.limit(LimitKind::Memory).usage.withheld
+    };
+
+    node.fire(&["Small/a"]).await;
+    assert_eq!(past_bytes(hms(0, 1, 0)).await, 0);
+
+    node.resolve(&["Small/a"]).await;
+    let with_log_and_attempts = past_bytes(hms(0, 10, 0)).await;
+    let ledger_alone = past_bytes(hms(25, 0, 0)).await;
+    assert!((1..with_log_and_attempts * 2 / 3).contains(&ledger_alone), "{ledger_alone}");
+
+    assert_eq!(past_bytes(hms(4 * 24, 0, 0)).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_history_starts_no_timeline_but_updates_one_and_takes_no_room() {
+    let (world, node) = start().await;
+    node.fire(&["Small/old"]).await;
+
+    for first in (0..100).step_by(10) {
+        assert_eq!(node.handle.history_limit().is_some(), first >= 90, "{first}");
+        let alerts = runaway(first..first + 10, 100_000).into_iter();
+        let ends_at = Some(time::add(node.handle.now(), hms(0, 1, 0)));
+        let alerts = alerts.map(|alert| AlertInput { ends_at, ..alert });
+
+        assert_eq!(post(&node, alerts.collect()).await, "");
+        world.run(&[&node], hms(2, 0, 0)).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+    }
+    assert_eq!(node.handle.history_limit(), Some(HistoryLimit::Memory(8 << 20)));
+    assert!(node.shared.limit(LimitKind::Memory).usage.used < 10_000);
+
+    world.heard();
+    node.fire(&["Small/new"]).await;
+    node.resolve(&["Small/old"]).await;
+    world.run(&[&node], hms(0, 10, 0)).await;
+    assert!(world.heard().concat().contains("firing Small/new"));
+
+    let timelines = |name| node.handle.timelines().of(input(name, epoch()).labels.fingerprint());
+    assert!(timelines("Small/old")[0].timeline.has_ended());
+    assert_eq!(timelines("Small/new"), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_silence_costs_nothing_once_it_is_unlisted_and_cannot_return() {
+    let (world, _) = start().await;
+    let node = world.member_on_disk("one", &[]).await;
+    let peer = world.member_on_disk("away", &[&node]).await;
+
+    let ends_at = Some(time::add(epoch(), hms(365 * 24, 0, 0)));
+    let silence = SilenceInput { ends_at, ..regex_silence(r"web-\d+", 1) };
+    let id = node.handle.set_silence(silence).await.unwrap().id;
+    peer.stop().await;
+    world.until_members(&[&node], |node| node.view().live == 1).await;
+
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.handle.expire_silence(&id).await.unwrap();
+    let costs = |node: &TestNode| {
+        let silences = &node.shared.tables.silences;
+        [silences.indexed(), silences.compiled_bytes()]
+    };
+    world.run(&[&node], hms(119, 0, 0)).await;
+    assert!(costs(&node).iter().all(|cost| *cost > 0));
+
+    world.run(&[&node], hms(2, 0, 0)).await;
+    assert_eq!(costs(&node), [0, 0]);
+
+    node.stop().await;
+    let node = world.member_on_disk("one", &[]).await;
+    assert_eq!(costs(&node), [0, 0]);
+
+    let peer = world.member_on_disk("away", &[&node]).await;
+    world.until_members(&[&node, &peer], |node| costs(node) == [0, 0]).await;
+    assert_eq!(peer.handle.silence(&id), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -266,7 +353,8 @@ async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
     let mut record_bytes = 0;
     node.shared.tables.alerts.scan(|alert| record_bytes += alert.size().stored_bytes());
     assert!(0 < record_bytes && record_bytes < grouped);
-    assert_eq!(memory_when_grouped(&world, &node).await.used, record_bytes);
+    let usage = memory_when_grouped(&world, &node).await;
+    assert_eq!(usage.used - usage.withheld, record_bytes);
 }
 
 #[tokio::test(start_paused = true)]

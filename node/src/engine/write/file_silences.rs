@@ -101,8 +101,7 @@ fn list_of(cluster: &Cluster, node: &str) -> BTreeSet<ListedId> {
 
 fn create(shared: &Shared, entry: &Listed, occurrence: &Occurrence, now: Timestamp) {
     let created = shared.cluster.put(|writer| {
-        let silence =
-            entry.missing(occurrence, now, |id| shared.tables.silences.get(id, Timestamp::MIN))?;
+        let silence = entry.missing(occurrence, now, |id| shared.tables.silences.stored(id))?;
         let expires_at = silence.expires_at(shared.options.data_retention);
         writer.put_at(silences::draft(&silence, expires_at, false), EARLIEST_HLC);
         Some(silence)

@@ -211,7 +211,13 @@ fn check(
         return Err(InvalidSilence::Rule(rule));
     }
     let own_bytes = || shared.tables.silences.compiled_bytes_of(&edit.silence().created_by);
-    limits.check_compiled(&edit, shared.tables.silences.compiled_bytes(), own_bytes)?;
+    let check_share =
+        || limits.check_compiled(&edit, shared.tables.silences.compiled_bytes(), own_bytes);
+    check_share().or_else(|_| {
+        // Silences may have left the list since the last sweep.
+        shared.tables.silences.retire_unlisted();
+        check_share()
+    })?;
     limits
         .check_count(&edit, || *count.get_or_insert_with(|| shared.tables.silences.len(since)))?;
     let expires_at = edit.silence().expires_at(retention);

@@ -1,6 +1,7 @@
 //! The limits that all senders share, as responses, logs, metrics and pages report them.
 
 pub(super) mod message_budget;
+mod past;
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tocsin_core::time;
 use tocsin_service::metrics::{Counter, Family, Registry};
 
 use crate::engine::state::Shared;
+pub use past::HistoryLimit;
 
 /// Memory counts as full this long after a refusal: the room that is left fits only smaller alerts.
 const FULL_AFTER_REFUSAL: Duration = Duration::from_secs(5 * 60);
@@ -54,13 +56,28 @@ pub struct LimitStatus {
 }
 
 impl LimitStatus {
-    /// The consumer that holds most, unless all consumers are small.
+    /// The consumer that holds most, unless all consumers are small or past groups hold more.
     pub(crate) fn responsible(&self) -> Option<&str> {
-        Some(&self.usage.large.first()?.0)
+        Some(&*self.usage.large.first()?.0).filter(|_| !self.is_held_by_past_groups())
+    }
+
+    /// Whether the records of past groups hold a tenth of the limit, and more than any consumer.
+    pub(crate) fn is_held_by_past_groups(&self) -> bool {
+        let largest = self.usage.large.first().map_or(0, |(_, held)| *held);
+
+        self.usage.withheld > largest.max(self.usage.max / 10)
     }
 
     /// Sentences that say who is responsible and what to do.
     pub(crate) fn advice(&self) -> String {
+        if self.is_held_by_past_groups() {
+            let percent = (self.usage.withheld * 100).div_ceil(self.usage.max);
+            return format!(
+                "The delivery records of past groups use {percent}% of the limit, and are kept for \
+                 --data.retention. Raise the limit, or group by labels that change less often."
+            );
+        }
+
         let remedy = match self.kind {
             LimitKind::Alerts | LimitKind::Memory => "raise the limit",
             LimitKind::Heartbeats => "make the flag's matchers more specific",
@@ -146,14 +163,5 @@ impl Shared {
     pub(in crate::engine) fn limits(&self) -> Vec<LimitStatus> {
         let kinds = [LimitKind::Alerts, LimitKind::Memory, LimitKind::Heartbeats];
         kinds.into_iter().map(|kind| self.limit(kind)).filter(|limit| limit.usage.max > 0).collect()
-    }
-
-    /// History outlives alerts by days. Without this charge, a rule could add to the history
-    /// each time that its resolved alerts expire.
-    pub(in crate::engine::state) fn charge_history(&self) {
-        let tables = &self.tables;
-        let bytes = tables.timelines.bytes() + tables.ledgers.bytes() + tables.group_keys.bytes();
-        let excess = bytes.saturating_sub(self.options.memory.history());
-        self.tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(excess));
     }
 }

@@ -477,7 +477,10 @@ mod tests {
     impl Fixture {
         fn new() -> Self {
             let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-            Self { alerts: Tables::new(&clock).alerts, hlc: 0 }
+            Self {
+                alerts: Tables::new(&clock, crate::Options::default().data_retention).alerts,
+                hlc: 0,
+            }
         }
 
         /// Puts an alert as a peer's record.
