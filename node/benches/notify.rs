@@ -6,7 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "the inputs are fixed")]
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
