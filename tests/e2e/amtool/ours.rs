@@ -518,7 +518,7 @@ fn certificate_that_is_not_trusted_is_one_clear_line() {
     let other = ask("localhost");
     let error = String::from_utf8_lossy(&other.stderr);
     assert_eq!((other.status.code(), error.lines().count()), (Some(1), 1), "{error}");
-    assert!(error.contains("certificate not valid for name \"localhost\""), "{error}");
+    assert!(error.contains(", not for localhost: set server_name"), "{error}");
 }
 
 #[test]

@@ -65,7 +65,7 @@ impl Side {
             _ => None,
         };
 
-        self.refused(leaf, &of_issuer.unwrap_or_else(|| self.reason(why)))
+        self.refused(leaf, &of_issuer.unwrap_or_else(|| self.reason(why, leaf)))
     }
 
     /// Explains why the signature of a handshake was not verified.
@@ -79,7 +79,7 @@ impl Side {
                     "does not match the key that signed the handshake: correct the {self}'s key file"
                 )
             }
-            (None, Error::InvalidCertificate(why)) => self.reason(why),
+            (None, Error::InvalidCertificate(why)) => self.reason(why, leaf),
             (None, _) => return error,
         };
         self.refused(leaf, &reason)
@@ -123,7 +123,7 @@ impl Side {
         })
     }
 
-    fn reason(self, why: &CertificateError) -> String {
+    fn reason(self, why: &CertificateError, leaf: &[u8]) -> String {
         use webpki::Error::{
             CaUsedAsEndEntity, UnsupportedCertVersion, UnsupportedCriticalExtension,
         };
@@ -150,12 +150,10 @@ impl Side {
                  reissue it with SHA-256"
                     .to_owned()
             }
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                format!(
-                    "is not accepted: {:.300}; set server_name, or add the name to its subjectAltName",
-                    why.to_string()
-                )
+            CertificateError::NotValidForNameContext { expected, .. } => {
+                other_names(leaf, &expected.to_str())
             }
+            CertificateError::NotValidForName => other_names(leaf, "this name"),
             CertificateError::Other(other) => match other.0.downcast_ref() {
                 Some(CaUsedAsEndEntity) => {
                     format!("is a CA certificate (CA:TRUE): {trust_itself}")
@@ -181,6 +179,17 @@ impl fmt::Display for Side {
             Self::Client => "client",
         })
     }
+}
+
+/// The valid names come first, because a stored error is cut.
+fn other_names(leaf: &[u8], expected: &str) -> String {
+    let names = certificate::alternative_names(leaf).join(", ");
+    let names = if names.is_empty() { "no name" } else { &names };
+
+    format!(
+        "is valid for {names:.300}, not for {expected}: set server_name, or add the name to its \
+         subjectAltName"
+    )
 }
 
 /// The reason for a refusal, if the issuer of a presented certificate has an unsupported key.

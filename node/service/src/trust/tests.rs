@@ -196,7 +196,7 @@ fn a_server_certificate_in_the_store_needs_its_key_its_validity_and_the_name() {
         (Issued::ca(NAME, usual), Ok(())),
         (Issued::ca("ca", usual).sign(NAME, usual), Ok(())),
         (Issued::ca(NAME, expired), Err("has expired")),
-        (Issued::ca("b.example", usual), Err("not valid for name")),
+        (Issued::ca("b.example", usual), Err("is valid for b.example, not for a.example")),
     ] {
         check_server(servers(&issued), own(&issued), expected);
     }
