@@ -157,6 +157,13 @@ pub struct Times {
 }
 
 impl Times {
+    /// When the alert last began to fire, as far as the nodes have seen it.
+    #[must_use]
+    pub fn episode_start(&self) -> Timestamp {
+        // An alert may be stored for the first time by its resolution.
+        if self.received_at < self.ends_at { self.received_at } else { self.starts_at }
+    }
+
     /// The times of a post: a missing start is `now`, or the end if that has passed; a missing end is `now` +
     /// `resolve_timeout`.
     /// # Errors

@@ -20,13 +20,17 @@ pub const EXPIRY: Duration = Duration::from_secs(24 * 3600);
 /// How much of an attempt's text is kept.
 pub const TEXT_MAX_BYTES: usize = 200;
 
+/// Ends a text that was cut.
+pub const CUT_MARK: &str = "…";
+
 /// Begins the text of an attempt that failed and may have arrived all the same.
 pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
 
 /// Begins the text of an attempt that counts as sent, although it was only rendered.
 pub const DRY_RUN: &str = "dry run";
 
-/// The text of an attempt whose sender has recorded no outcome.
+/// The text of an attempt whose sender has recorded no outcome. Nodes recognise such attempts by
+/// this text, so rewording it would blame receivers for them.
 pub const SENDER_LOST: &str = "outcome unknown: the node died or was cut off during the request";
 
 /// How an attempt ended.
@@ -88,7 +92,11 @@ impl History {
 
     /// Adds an attempt, cuts its text, and drops one from the middle.
     pub fn push(&mut self, mut attempt: Attempt) {
-        attempt.text = cut(&attempt.text, TEXT_MAX_BYTES).into();
+        // Releases merge attempts by their texts, so the limit must never change.
+        if attempt.text.len() > TEXT_MAX_BYTES {
+            let start = cut(&attempt.text, TEXT_MAX_BYTES - CUT_MARK.len());
+            attempt.text = [start, CUT_MARK].concat().into();
+        }
         let expired = time::sub(attempt.at, EXPIRY);
 
         // An overdue request may fail after a later attempt has delivered its message.
@@ -155,6 +163,11 @@ impl History {
     #[must_use]
     pub fn failing_since(&self) -> Option<Timestamp> {
         self.failing_since
+    }
+
+    /// The next failure begins a new outage, as when the destination has changed.
+    pub fn forget_outage(&mut self) {
+        self.failing_since = None;
     }
 
     /// Oldest first.
@@ -247,7 +260,8 @@ mod tests {
         let history = History::new(texts.map(|text| attempt(0, &text)).into(), 0, None);
         assert_eq!(
             history.iter().map(|attempt| attempt.text.len()).collect::<Vec<_>>(),
-            [200, 199]
+            [199, 200]
         );
+        assert!(history.iter().all(|attempt| attempt.text.ends_with("é…")));
     }
 }

@@ -2,10 +2,12 @@
 //!
 //! A pure state machine whose versions merge without loss; see docs/dev/delivery.md. This file
 //! has the state and its merge, `flush` what a flush records, `incident` what the receiver holds,
-//! `due` the next message, and `attempt` the effect of sending it.
+//! `due` the next message, `attempt` the effect of sending it, and `confirmation` what people are
+//! told about it.
 
 mod attempt;
 mod catch_up;
+mod confirmation;
 mod correction;
 mod due;
 mod fallback;
@@ -72,6 +74,10 @@ pub struct Row {
     pub closed: Moment,
     /// The last change.
     pub touched: Moment,
+    /// The last confirmed message that listed the alert as firing; only for people.
+    pub notified: Moment,
+    /// When the receiver was given the end that followed that message; only for people.
+    pub cleared: Moment,
 }
 
 /// An attempt that is under way, has failed, or whose sender has died.
@@ -113,6 +119,8 @@ pub struct Confirmed {
     pub tick: Timestamp,
     /// More may follow soon: the message was a catch-up, or has left out old debts.
     pub is_partial: bool,
+    /// A redirect has dropped the body, so the message has reached nobody.
+    pub is_lost: bool,
     /// What the integration keeps for its next message.
     pub data: BTreeMap<String, DataValue>,
 }
@@ -235,7 +243,8 @@ impl Ledger {
 
     /// Keeps the later message, and forgets an attempt that is not later still.
     fn merge_sent(&mut self, sent: Option<Confirmed>) {
-        let order = |sent: &Confirmed| (sent.moment, sent.is_partial, sent.at, sent.tick);
+        let order =
+            |sent: &Confirmed| (sent.moment, sent.is_partial, sent.at, sent.tick, sent.is_lost);
         self.sent = sent.into_iter().chain(self.sent.take()).max_by_key(order);
 
         let confirmed = self.confirmed_at();
@@ -300,5 +309,7 @@ impl Row {
         self.opened = self.opened.max(other.opened);
         self.closed = self.closed.max(other.closed);
         self.touched = self.touched.max(other.touched);
+        self.notified = self.notified.max(other.notified);
+        self.cleared = self.cleared.max(other.cleared);
     }
 }

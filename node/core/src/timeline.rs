@@ -1,6 +1,7 @@
 //! The timeline of an alert in one group: when it fired and ended, what muted it, who was notified. For people who ask why
 //! they were notified, or why not. Knows no store.
 
+mod confirmations;
 mod retention;
 
 use std::fmt;
@@ -14,6 +15,7 @@ use crate::history::cut;
 use crate::report::{Days, Tally};
 use crate::silence::Silence;
 use crate::time;
+pub use confirmations::LOST_SUFFIX;
 
 /// Events that are kept in any case: the first one, and the last ones.
 const KEPT: usize = 16;
@@ -297,6 +299,16 @@ impl Timeline {
         observation: Observation,
         notified: impl IntoIterator<Item = Event>,
     ) -> bool {
+        self.note_with(observation, [], notified)
+    }
+
+    /// As [`Timeline::note`], with each integration's last confirmation according to its ledger.
+    pub fn note_with<'a>(
+        &mut self,
+        observation: Observation,
+        confirmations: impl IntoIterator<Item = (&'a str, Timestamp)>,
+        notified: impl IntoIterator<Item = Event>,
+    ) -> bool {
         let before = self.clone();
         if self.events.is_empty() {
             self.push(observation.fired_at.min(observation.at), EventKind::Fired);
@@ -310,8 +322,11 @@ impl Timeline {
             self.note_changes(&observation);
         }
 
+        for (integration, at) in confirmations {
+            self.note_confirmation(integration, at);
+        }
         for Event { at, kind } in notified {
-            if self.is_news(&kind) {
+            if self.is_news(&kind, at) {
                 self.push(at, kind);
             }
         }
@@ -319,6 +334,10 @@ impl Timeline {
     }
 
     fn note_changes(&mut self, observation: &Observation) {
+        if self.has_missed_episode(observation) {
+            self.push(observation.fired_at, EventKind::Fired);
+        }
+
         let state = match observation.ended_at {
             Some(at) if !self.has_ended() => {
                 Some((at.min(observation.at), EventKind::Ended(observation.end_cause)))
@@ -336,9 +355,19 @@ impl Timeline {
         }
     }
 
+    /// Whether the alert has fired and ended again since its last end, between two looks.
+    fn has_missed_episode(&self, observation: &Observation) -> bool {
+        let last_end = self.last(EventKind::is_state).map(|place| self.events[place].at);
+        let is_over = |at| observation.fired_at < at && at <= observation.at;
+
+        self.has_ended()
+            && last_end.map(Timestamp::as_millisecond) < Some(observation.fired_at.as_millisecond())
+            && observation.ended_at.is_some_and(is_over)
+    }
+
     /// Whether a message says something that the integration has not said since the last other event. Of an end hears who
     /// has heard of the alert.
-    fn is_news(&self, message: &EventKind) -> bool {
+    fn is_news(&self, message: &EventKind, at: Timestamp) -> bool {
         let EventKind::Notified { integration, resolved } = message else { return false };
         let says = |event: &Event| match &event.kind {
             EventKind::Notified { integration: by, resolved } if by == integration => {
@@ -352,6 +381,7 @@ impl Timeline {
         }
         let is_message = |event: &&Event| matches!(event.kind, EventKind::Notified { .. });
         !events.take_while(is_message).any(|event| says(event) == Some(false))
+            && !self.has_confirmation(integration, at)
     }
 
     /// What has become of its mute. One that goes on with another end is changed in place.
@@ -434,9 +464,15 @@ impl Timeline {
 
     fn push(&mut self, at: Timestamp, kind: EventKind) {
         let at = self.events.last().map_or(at, |last| at.max(last.at));
-        self.events.push(Event { at, kind });
+        self.insert(self.events.len(), Event { at, kind });
+    }
+
+    fn insert(&mut self, place: usize, event: Event) {
+        let at = event.at;
+        self.events.insert(place, event);
+
         if !self.days.is_empty() {
-            self.days.add(at, self.tally(self.events.len() - 1));
+            self.days.add(at, self.tally(place));
         } else if KEPT < self.events.len() {
             self.days = self.counted();
         }

@@ -64,7 +64,7 @@ pub use state::limits::{HistoryLimit, LimitKind, LimitStatus};
 pub(crate) use state::losses::{Loss, LossKind};
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
-pub use tables::history::{Failing, HistoryTable, Latest};
+pub use tables::history::{Failing, HistoryTable};
 pub use tables::nflog::{LogTable, Logged};
 pub use tables::pairs::Iter as PairIter;
 pub use tables::reloads::NodeReload;

@@ -47,7 +47,7 @@ pub(super) fn finding(loss: &Loss) -> Finding {
         LossKind::Dropped => (
             Code::NotificationsLost,
             format!("A notification to {subject} was dropped."),
-            format!("Cause: {detail}."),
+            format!("It was given up because {detail}."),
             "The History page shows what was missed. This finding clears after an hour, or with a \
              reload.",
         ),

@@ -35,8 +35,7 @@ pub use flags::is_flag_declared;
 use local::LocalState;
 use members::{Node, PeerReport};
 pub(crate) use members::{called, clock_offset_ms};
-use receivers::Failures;
-pub(crate) use receivers::cause;
+pub(crate) use receivers::{Failures, cause};
 
 /// How often [`Health::publish`] must be called.
 pub(crate) const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -114,10 +113,7 @@ impl Health {
 
     /// May read all alerts.
     pub(crate) fn report(&self) -> Report {
-        let mut failing = receivers::failing(&self.engine);
-        let backlog = self.backlog(failing.len());
-        receivers::add_owed(&mut failing, &backlog);
-
+        let (failing, backlog) = self.failures();
         let nodes = self.nodes();
         let mut findings = self.diagnose(&nodes, &failing, &backlog);
         findings.extend(self.lost_heartbeats());
@@ -129,6 +125,15 @@ impl Health {
             delivery: Some(receivers::counts(&self.engine, &failing, &backlog)),
             ..Report::new(merge(findings))
         }
+    }
+
+    /// The integrations that are failing, and the backlog. May read all alerts.
+    pub(crate) fn failures(&self) -> (Failures, Arc<Backlog>) {
+        let mut failing = receivers::failing(&self.engine);
+        let backlog = self.backlog(failing.len());
+        receivers::add_owed(&mut failing, &backlog);
+
+        (failing, backlog)
     }
 
     /// The certificates and CAs in use on the web port and the cluster port.

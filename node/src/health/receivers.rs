@@ -1,12 +1,10 @@
 //! Findings about integrations whose notifications fail or are late.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use hashbrown::HashSet;
-use tocsin_core::history::OUTCOME_UNKNOWN;
+use tocsin_core::history::{CUT_MARK, OUTCOME_UNKNOWN};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
 use tocsin_core::timeline::of_fallback;
 use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, listed};
@@ -14,35 +12,29 @@ use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, lis
 use super::{remedy, wording};
 use crate::engine::{Backlog, Failing, Handle, Undelivered};
 
-/// How long a failed integration is reported after its last attempt.
-const REPORTED_FOR: Duration = Duration::from_secs(3600);
 /// Failing integrations that get a finding each; more share one.
 const SEPARATE_MAX: usize = 3;
 const ENDING: &str = "The Routes page lists each receiver's last error. This finding clears with \
     the next delivery, or with a successful test notification.";
 
 /// By the names of receiver and integration.
-pub(super) type Failures = BTreeMap<(String, String), Failing>;
+pub(crate) type Failures = BTreeMap<(String, String), Failing>;
 
-/// The integrations whose last notification failed, in any group and on any node.
+/// The integrations whose last notification has recently failed, in any group and on any node.
 pub(super) fn failing(engine: &Handle) -> Failures {
-    let recently = time::sub(engine.now(), REPORTED_FOR);
-    let is_reported = |failing: &Failing| failing.at > recently && failing.blames_receiver();
     let mut found = Failures::new();
 
     for receiver in &engine.config().receivers {
-        for one in &receiver.integrations {
-            let latest = engine.history().latest(&receiver.name, one).unwrap_or_default();
-            if let Some(failing) = latest.failing.filter(is_reported) {
-                let name = integration_name(one.kind, one.index.try_into().unwrap_or(u32::MAX));
-                found.insert((receiver.name.to_string(), name), failing);
+        for result in engine.last_results(&receiver.name) {
+            if let Some(failing) = result.failing {
+                found.insert((receiver.name.to_string(), result.integration), failing);
             }
         }
     }
     found
 }
 
-/// Adds the integrations that fail for only some groups.
+/// Adds the integrations that are still owed a message that has failed, however long ago.
 pub(super) fn add_owed(failures: &mut Failures, backlog: &Backlog) {
     for (names, undelivered) in &backlog.undelivered {
         if let Some(failing) = &undelivered.failing {
@@ -64,7 +56,7 @@ pub(super) fn counts(engine: &Handle, failures: &Failures, backlog: &Backlog) ->
 
     let failing = by_receiver.into_iter().map(|(name, owed)| {
         let Whereabouts { undelivered, at_fallback, .. } = Whereabouts::of(owed);
-        let fallback = engine.fallback(name).map(|(name, _)| name.into());
+        let fallback = engine.fallback(name).map(Into::into);
         FailingReceiver { name: name.clone(), fallback, at_fallback, undelivered }
     });
     DeliveryCounts { failing_receivers: failing.collect(), ..backlog.counts }
@@ -174,11 +166,15 @@ fn whereabouts<'a>(owed: impl IntoIterator<Item = &'a Undelivered>) -> String {
 }
 
 fn remedy(failing: &Failing) -> String {
-    format!("{} {ENDING}", remedy::of(&failing.why, remedy::has_proxy_variables()))
+    let remedy = remedy::of(&failing.why, remedy::has_proxy_variables());
+    let is_cut = failing.why.ends_with(CUT_MARK);
+    let log = if is_cut { " The log of the sending node has the whole error." } else { "" };
+
+    format!("{remedy}{log} {ENDING}")
 }
 
 fn last_error(failing: &Failing) -> String {
-    format!("Last error: {}.", cause(&failing.why).trim_end_matches('.'))
+    format!("Last error: {}", wording::sentence(&cause(&failing.why)))
 }
 
 /// The cause in an error of a request, such as `connection refused`, without the request.
@@ -199,7 +195,7 @@ mod tests {
     #[test]
     fn only_a_receivers_own_integration_calls_an_alert_undelivered() {
         let at = Timestamp::UNIX_EPOCH;
-        let failing = Failing { since: at, at, why: "refused with 404".into() };
+        let failing = Failing { since: at, at, why: "refused with 404".into(), destination: None };
 
         for (integration, is_counted) in [("webhook", true), ("fallback webhook", false)] {
             let names = ("pager".to_owned(), integration.to_owned());

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use tocsin_core::history::CUT_MARK;
 use tocsin_core::time;
 use tocsin_core::timeline::MutedBy;
 
 use super::{called, cause};
 use crate::engine::{Delivery, DeliveryState, Handle, Mute, Target};
+
+const UNKNOWN: &str = "unknown whether anybody was notified, because the history lacks the alert";
 
 /// A text with times, which the web UI shows in the reader's zone.
 #[derive(Default)]
@@ -22,7 +25,7 @@ pub(crate) enum Piece {
 }
 
 impl Phrase {
-    fn new(text: impl Into<String>) -> Self {
+    pub(crate) fn new(text: impl Into<String>) -> Self {
         Self::default().text(text)
     }
 
@@ -38,7 +41,7 @@ impl Phrase {
         self.then([Piece::Distance(at)])
     }
 
-    fn then(mut self, pieces: impl IntoIterator<Item = Piece>) -> Self {
+    pub(crate) fn then(mut self, pieces: impl IntoIterator<Item = Piece>) -> Self {
         self.0.extend(pieces);
         self
     }
@@ -68,11 +71,13 @@ pub(crate) fn status(engine: &Handle, delivery: &Delivery) -> Phrase {
     let lead = match delivery.notified_at {
         Some(at) => Phrase::new("notified ").distance(at),
         None if is_about_receiver(delivery) => return condition,
+        None if matches!(delivery.state, DeliveryState::Unknown) => return condition,
         None => Phrase::new("not notified"),
     };
 
     match delivery.state {
         DeliveryState::Delivered => lead,
+        DeliveryState::Lost => lead.text(": ").then(condition.0),
         DeliveryState::Failing(_) => lead.text(", but ").then(condition.0),
         _ => lead.text(", ").then(condition.0),
     }
@@ -80,6 +85,10 @@ pub(crate) fn status(engine: &Handle, delivery: &Delivery) -> Phrase {
 
 /// One sentence about an alert: who has been notified, and why the others have not.
 pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> Phrase {
+    if deliveries.iter().any(|one| matches!(one.state, DeliveryState::Unknown)) {
+        return Phrase::new(format!("The alert has ended, and it is {UNKNOWN}."));
+    }
+
     let mut named = BTreeSet::new();
     let mut clauses = Vec::new();
 
@@ -104,7 +113,17 @@ pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> Phrase {
 
     let lead = Phrase::new(if named.is_empty() { "Nobody has been notified: " } else { "" });
     let joined = clauses.into_iter().reduce(|all, next| all.text("; ").then(next.0));
-    lead.then(joined.unwrap_or_default().0).text(".")
+    let joined = joined.unwrap_or_default().0;
+    let is_cut = matches!(joined.last(), Some(Piece::Text(text)) if text.ends_with(CUT_MARK));
+
+    lead.then(joined).text(if is_cut { "" } else { "." })
+}
+
+/// An error with one full stop, or with none if the error was cut.
+pub(super) fn sentence(error: &str) -> String {
+    let stop = if error.ends_with(CUT_MARK) { "" } else { "." };
+
+    format!("{}{stop}", error.trim_end_matches('.'))
 }
 
 /// The words before a [`condition`] in a sentence.
@@ -124,6 +143,7 @@ fn subject(delivery: &Delivery, all: &[Delivery]) -> String {
         DeliveryState::Held | DeliveryState::Muted(Mute::Inhibition(_) | Mute::Silence(_)) => {
             "the alert is ".to_owned()
         }
+        DeliveryState::Lost => format!("for {name}, "),
         DeliveryState::Resolved(_) => format!("for {name}, the alert "),
         _ => format!("for {name}, the alert is "),
     }
@@ -150,6 +170,8 @@ pub(super) fn condition(engine: &Handle, delivery: &Delivery) -> Phrase {
         DeliveryState::Waiting { until: Some(at) } => Phrase::new("due ").distance(*at),
         DeliveryState::Waiting { until: None } => Phrase::new("going to be muted before it is due"),
         DeliveryState::Delivered => Phrase::new("delivered"),
+        DeliveryState::Lost => Phrase::new("the last message was lost in a redirect"),
+        DeliveryState::Unknown => Phrase::new(UNKNOWN),
         DeliveryState::DryRun => Phrase::new("only rendered, because this is a dry run"),
         DeliveryState::Held => {
             Phrase::new("held: it has expired, but resends may have been missed")

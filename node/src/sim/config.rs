@@ -147,6 +147,19 @@ impl Config {
         indices
     }
 
+    /// The endpoint behind an integration such as `discord 2`, before any reload.
+    pub(super) fn endpoint_of(&self, receiver: &str, integration: &str) -> usize {
+        let (receiver, integration) = match integration.strip_prefix("fallback ") {
+            Some(integration) => (FALLBACK, integration),
+            None if receiver == "fallback" => (FALLBACK, integration),
+            None => (receiver.trim_start_matches("receiver").parse().unwrap(), integration),
+        };
+
+        let (kind, number) = integration.split_once(' ').unwrap_or((integration, "1"));
+        let endpoints = self.integrations(Reload::default(), receiver, kind == "discord");
+        endpoints[number.parse::<usize>().unwrap() - 1]
+    }
+
     /// The file after a reload, as JSON.
     pub(super) fn file(&self, reload: Reload) -> String {
         let config = self.edited(reload.edit);

@@ -21,8 +21,9 @@ use super::drop_log;
 use super::process::{Host, Process};
 use super::receivers::Receivers;
 use super::scenario::{Change, Exit, Fault, FaultKind, MINUTE, Ms, Scenario, Target};
-use super::trace::{Call, Exchange, Trace};
-use crate::engine::{ApiVersion, Handle};
+use super::trace::{Answer, Call, Exchange, Trace};
+use crate::engine::{ApiVersion, Delivery, Handle};
+use crate::health::wording;
 use crate::options::Options;
 
 /// The wall time at the start of every run.
@@ -47,7 +48,9 @@ pub(super) fn run(scenario: &Scenario) -> Trace {
         }
 
         stage.sleep_until(scenario.length).await;
-        let trace = Trace { drops: drop_log::finish(stage.started), ..stage.trace().clone() };
+        let answers = stage.answers();
+        let drops = drop_log::finish(stage.started);
+        let trace = Trace { drops, answers, ..stage.trace().clone() };
 
         // The nodes are killed now. Their last tasks must end to free the memory.
         stage.sleep_until(scenario.length + MINUTE).await;
@@ -100,6 +103,36 @@ impl Stage {
 
     pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
         self.trace.lock().unwrap()
+    }
+
+    /// Asks every node who was notified of each alert.
+    fn answers(&self) -> Vec<Answer> {
+        let Scenario { alerts, config, reloads, .. } = &self.scenario;
+        if self.scenario.has_cluster_faults() {
+            return Vec::new();
+        }
+
+        let alerts =
+            Vec::from_iter((0..alerts.len()).map(|alert| self.labels(alert).fingerprint()));
+        let endpoint = |Delivery { target, .. }: &Delivery| {
+            reloads.is_empty().then(|| config.endpoint_of(&target.receiver, &target.integration))
+        };
+
+        let mut answers = Vec::new();
+        for (node, (handle, _)) in self.running.lock().unwrap().iter().flatten().enumerate() {
+            for (alert, deliveries) in handle.deliveries(&alerts).iter().enumerate() {
+                let summary = wording::summary(handle, deliveries).plain(handle.now());
+                let notified = deliveries.iter().filter(|one| one.notified_at.is_some());
+
+                answers.push(Answer {
+                    node,
+                    alert,
+                    notified: notified.map(endpoint).collect(),
+                    is_nobody: summary.starts_with("Nobody has been notified"),
+                });
+            }
+        }
+        answers
     }
 
     /// Starts and ends the processes of a node.

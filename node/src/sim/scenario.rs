@@ -53,6 +53,16 @@ impl Scenario {
         self.spans_regions || self.has_faults_during(Ms::MIN..Ms::MAX)
     }
 
+    /// Whether a node, its clock or disk, or the network between the nodes has a fault.
+    pub(super) fn has_cluster_faults(&self) -> bool {
+        let is_of_receiver = |fault: &Fault| matches!(fault.kind, FaultKind::Receiver { .. });
+
+        self.spans_regions
+            || self.skews.iter().any(|skew| *skew != 0)
+            || self.disk_delay > 0
+            || !self.faults.iter().all(is_of_receiver)
+    }
+
     /// Wrong clocks and slow disks last for the whole run.
     pub(super) fn has_faults_during(&self, span: Range<Ms>) -> bool {
         let overlaps =

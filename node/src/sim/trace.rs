@@ -13,6 +13,19 @@ pub(super) struct Trace {
     /// In the order of their arrival.
     pub(super) requests: Vec<Request>,
     pub(super) drops: Vec<DropReport>,
+    /// Empty after a fault of a node or of the network.
+    pub(super) answers: Vec<Answer>,
+}
+
+/// What a node says about an alert at the end of the run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Answer {
+    pub(super) node: usize,
+    pub(super) alert: usize,
+    /// The endpoints that count as notified; `None` if a reload may have changed the names.
+    pub(super) notified: Vec<Option<usize>>,
+    /// The node says that nobody has been notified.
+    pub(super) is_nobody: bool,
 }
 
 /// A log line about dropped notifications.

@@ -214,3 +214,85 @@ fn every_view_on_every_node_says_what_the_receiver_has_got() {
         assert!(text(&dashboard).contains(line), "{dashboard}");
     }
 }
+
+/// The marks of the Alerts page, each as its class and its receiver.
+fn marks(node: &Node, query: &str) -> Vec<String> {
+    let page = node.page(&format!("/alerts{query}"));
+    let mark = |rest: &str| {
+        let (kind, rest) = rest.split_once('"')?;
+        let name = rest.split_once("</a>")?.0.rsplit('>').next()?;
+        Some(format!("{kind} {name}"))
+    };
+
+    page.split("class=\"receiver ").skip(1).filter_map(mark).collect()
+}
+
+#[test]
+fn the_marks_of_the_list_are_those_of_its_alerts_at_every_receiver() {
+    let archive = Server::start([Reply::text(200, "")]);
+    let pager = Server::start([Reply::text(401, "")]);
+    let config = format!(
+        "
+route:
+  receiver: archive
+  group_wait: 0s
+  group_interval: 1s
+  routes: [{{continue: true}}, {{receiver: pager, matchers: [instance=b]}}]
+receivers:
+- {{name: archive, webhook_configs: [url: '{}']}}
+- {{name: pager, webhook_configs: [url: '{}']}}",
+        archive.url("/"),
+        pager.url("/"),
+    );
+    let mut node = Node::solo(&[("alertmanager.yml", &config)]);
+    node.start();
+    node.wait_ready();
+
+    node.post("/api/v2/alerts", &json!([alert("Down", "a"), alert("Down", "b")]));
+
+    eventually("the pager's failure has a mark", LIMIT, || {
+        (marks(&node, "") == ["sent archive", "failed pager"]).then_some(())
+    });
+    assert_eq!(marks(&node, "?filter=instance%3Da"), ["sent archive"]);
+}
+
+#[test]
+fn a_message_that_a_redirect_has_lost_is_no_notification_on_any_node() {
+    let target = Server::start([Reply::text(200, "")]);
+    let moved = Server::start([Reply::redirect(301, &target.url("/"))]);
+    let config = format!(
+        "route: {{receiver: pager, group_wait: 0s, group_interval: 1s}}\n\
+         receivers: [{{name: pager, webhook_configs: [url: '{}']}}]",
+        moved.url("/")
+    );
+    let topology = Topology::start_with(2, &config, &[], "1s");
+    let says_lost = |query: &str| {
+        for node in &topology.nodes {
+            eventually("the answer names the redirect", LIMIT, || {
+                let answers = node.json(&format!("/api/v2/alerts/deliveries{query}"));
+                let summary = answers[0]["summary"].as_str()?;
+                let is_lost = summary.starts_with("Nobody") && summary.contains("in a redirect");
+                is_lost.then_some(())
+            });
+        }
+    };
+
+    let first = &topology.nodes[0];
+    first.post("/api/v2/alerts", &json!([alert("Down", "a")]));
+    says_lost("");
+
+    for node in &topology.nodes {
+        assert_eq!(node.reload().status, 200);
+    }
+    says_lost("");
+    assert_eq!(marks(&topology.nodes[1], ""), ["failed pager"]);
+
+    let fingerprint = first.json("/api/v2/alerts")[0]["fingerprint"].clone();
+    let mut resolved = alert("Down", "a");
+    resolved["endsAt"] = from_now(0).into();
+    first.post("/api/v2/alerts", &json!([resolved]));
+    eventually("the group is gone", LIMIT, || {
+        first.get("/metrics").contains("_aggregation_groups 0\n").then_some(())
+    });
+    says_lost(&format!("?fingerprint={}", fingerprint.as_str().expect("a fingerprint")));
+}

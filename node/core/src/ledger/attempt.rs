@@ -82,8 +82,14 @@ impl Ledger {
                 }
             });
         }
+        if !message.is_lost {
+            self.note_confirmed(firing, moment);
+        }
+
         for hash in resolved {
-            self.update(*hash, moment, |row| row.closed = row.closed.max(row.opened.min(moment)));
+            self.update(*hash, moment, |row| {
+                row.close(row.closed.max(row.opened.min(moment)), moment);
+            });
         }
         self.merge_sent(Some(message));
         self.merge_streak(None);
@@ -110,7 +116,8 @@ impl Ledger {
         }
 
         let Entry { timestamp: at, flush_at: tick, firing, resolved, data } = entry;
-        self.accept(&firing, &resolved, Confirmed { moment, at, tick, is_partial: false, data });
+        let message = Confirmed { moment, at, tick, is_partial: false, is_lost: false, data };
+        self.accept(&firing, &resolved, message);
     }
 
     /// Adds what a release without ledgers stored beside the log entry of `moment`.

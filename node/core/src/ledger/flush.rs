@@ -258,7 +258,7 @@ impl Ledger {
 
     fn close(&mut self, hash: AlertHash, moment: Moment) {
         if self.is_open(hash) {
-            self.update(hash, moment, |row| row.closed = moment);
+            self.update(hash, moment, |row| row.close(moment, moment));
         }
     }
 

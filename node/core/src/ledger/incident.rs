@@ -78,28 +78,6 @@ impl Ledger {
             || self.has_notified(hash, Timestamp::UNIX_EPOCH)
     }
 
-    /// When a confirmed message last listed the alert as firing. A message from before `since`
-    /// counts only if the receiver has not seen the alert end, as after a flap between two flushes.
-    #[must_use]
-    pub fn notified_at(&self, hash: AlertHash, since: Timestamp) -> Option<Timestamp> {
-        let sent = self.sent.as_ref()?;
-        let row = self.rows.get(&hash)?;
-        if row.is_known() || self.is_in_incident(hash) {
-            return Some(sent.at);
-        }
-
-        // An attempt with an unknown outcome moves `opened` too, but leaves `told` alone.
-        let since = if row.is_open() { Timestamp::UNIX_EPOCH } else { since };
-        if row.told > Moment::NEVER && self.has_notified(hash, since) {
-            return Some(row.opened.time());
-        }
-
-        // The alert is owed again, as after the end of an acknowledgement.
-        let is_reminder = row.is_owed() && self.is_shown_firing(hash);
-        let moment = if row.opened <= self.confirmed_at() { row.opened } else { row.told };
-        is_reminder.then(|| moment.time())
-    }
-
     /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.
     pub(super) fn mark_incident(&mut self, firing: &[AlertHash], moment: Moment) {
         let confirmed_at = self.confirmed_at();
@@ -143,7 +121,7 @@ impl Row {
         self.closed = self.closed.max(confirmed_at.previous());
     }
 
-    fn is_pinned_to_incident(&self, confirmed_at: Moment) -> bool {
+    pub(super) fn is_pinned_to_incident(&self, confirmed_at: Moment) -> bool {
         self.closed.next() == confirmed_at
     }
 }

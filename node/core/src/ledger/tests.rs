@@ -121,6 +121,7 @@ fn flush(
         }
         let is_partial = content.is_partial;
         let sent = Confirmed {
+            is_lost: false,
             moment,
             at: group.now,
             tick: group.tick,

@@ -266,8 +266,6 @@ impl Job {
 
     fn note_timelines(&self) {
         let Self { index, noted_from, .. } = *self;
-        self.flush.in_turn(move |flush| {
-            flush.note_timelines(&flush.integrations()[index..=index], noted_from);
-        });
+        self.flush.in_turn(move |flush| flush.note_delivery(index, noted_from));
     }
 }

@@ -156,8 +156,14 @@ impl AttemptTask {
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
 
-        let is_partial = content.is_partial;
-        let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
+        let message = Confirmed {
+            moment,
+            at,
+            tick: batch.tick,
+            is_partial: content.is_partial,
+            is_lost: sent.warnings.iter().any(|warning| warning.is_loss),
+            data: data.clone(),
+        };
         view.ledger.confirm(&content, message);
         if view.ledger.streak.is_some() {
             view.ledger.end_untried_streak(shared.next_moment());
@@ -211,10 +217,11 @@ impl AttemptTask {
             self.extend_streak(&mut view.ledger, attempt, error);
         }
 
+        let destination = self.integration().addressee.destination;
         let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
             if let Some(history) = history {
-                shared.tables.history.write(writer, &view.key, history);
+                shared.tables.history.write_failure(writer, &view.key, history, destination);
             }
         });
         write.await;

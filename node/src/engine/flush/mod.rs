@@ -103,7 +103,7 @@ impl Flush {
     fn follow_up(&self, members: &[MemberState], ledgers: &[Ledger]) {
         // A peer may have sent its message for this flush already.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
-        self.note_timelines(self.integrations(), since);
+        self.note_timelines(self.integrations(), ledgers, since);
         self.end_acknowledgements();
         self.keep_needed(ledgers);
         self.return_needed_to_twin(ledgers);
@@ -192,6 +192,8 @@ impl Flush {
         let ended = self.found.ended.iter();
         let finished =
             ended.filter(|member| !ledgers.iter().any(|ledger| ledger.needs(member.hash)));
+        self.note_leaving(&finished.clone().map(|member| member.hash).collect(), ledgers);
+
         let finished = Vec::from_iter(finished.map(|member| (member.alert, member.ends_at)));
         let Shared { dispatch, tables, recorder, .. } = &*self.shared;
         for few in finished.chunks(REMOVED_TOGETHER) {

@@ -59,8 +59,9 @@ impl Shared {
                 at: now,
                 closed: None,
                 actor: Some(actor),
+                ledgers: &[],
             };
-            self.note_timelines(&group, &members, &[]);
+            self.note_timelines(&group, &members, &[], |_| false);
         }
     }
 }

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hashbrown::HashSet;
 use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
 use tocsin_core::history::{DRY_RUN, cut};
 use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
+use tocsin_core::ledger::Ledger;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::nflog::integration_name;
@@ -16,7 +18,7 @@ use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 use tocsin_core::time;
 use tocsin_core::timeline::{
-    self, EndCause, Event, EventKind, MuteSign, MutedBy, Observation, Timeline,
+    self, EndCause, Event, EventKind, LOST_SUFFIX, MuteSign, MutedBy, Observation, Timeline,
 };
 
 use super::Flush;
@@ -41,6 +43,8 @@ pub(super) struct ObservedGroup<'a> {
     pub(super) closed: Option<&'a OutOfHours>,
     /// Set if the look is somebody's change of acknowledgements, which knows no other mutes.
     pub(super) actor: Option<&'a str>,
+    /// Ledgers with the names of their integrations.
+    pub(super) ledgers: &'a [(String, &'a Ledger)],
 }
 
 /// A member as the look has found it.
@@ -103,41 +107,79 @@ impl SentMessage {
 }
 
 impl Flush {
+    /// As [`Flush::note_timelines`], for the integration of one delivery.
+    pub(in crate::engine) fn note_delivery(&self, index: usize, since: Timestamp) {
+        if self.is_owner() {
+            let integrations = &self.integrations()[index..=index];
+            self.note_timelines(integrations, &[self.ledger(&integrations[0]).ledger], since);
+        }
+    }
+
     /// Writes what the flush has found, and the last message of each of these integrations if that
     /// was sent after `since`. Only the owner writes.
-    pub(in crate::engine) fn note_timelines(
+    pub(super) fn note_timelines(
         &self,
         integrations: &[ActiveIntegration],
+        ledgers: &[Ledger],
         since: Timestamp,
     ) {
-        let Self { shared, route, batch, found, .. } = self;
         if !self.is_owner() {
             return;
         }
 
-        let messages = Vec::from_iter(integrations.iter().filter_map(|integration| {
-            let key = integration.entry_key(&batch.key);
-            let entry = shared.tables.log.get_if(&key, |at, _| since < at)?.entry;
+        let messages = integrations.iter().zip(ledgers).filter_map(|(integration, ledger)| {
+            let key = integration.entry_key(&self.batch.key);
+            let entry = self.shared.tables.log.get_if(&key, |at, _| since < at)?.entry;
             let resolved = if integration.send_resolved { &entry.resolved[..] } else { &[] };
-            let mut name = integration_name(&integration.addressee.kind, key.index());
-            if shared.options.notify_dry_run {
-                name = format!("{name} ({DRY_RUN})");
+
+            let mut name = self.name_of(integration);
+            if ledger.sent.as_ref().is_some_and(|sent| sent.is_lost) {
+                name += LOST_SUFFIX;
             }
             Some(SentMessage::new(entry.timestamp, name, &entry.firing, resolved))
-        }));
+        });
+        let messages = Vec::from_iter(messages);
 
-        let closed = found.closed.as_ref();
+        let is_listed = |hash| messages.iter().any(|message| message.lists(hash));
+        self.note_members(integrations, ledgers, &messages, is_listed);
+    }
+
+    /// Writes the confirmations that the timelines lack before their alerts leave the group. The
+    /// log has only an integration's last message, and the owner may have missed a peer's.
+    pub(super) fn note_leaving(&self, leaving: &HashSet<AlertHash>, ledgers: &[Ledger]) {
+        if !leaving.is_empty() && self.is_owner() {
+            self.note_members(self.integrations(), ledgers, &[], |hash| leaving.contains(&hash));
+        }
+    }
+
+    fn note_members(
+        &self,
+        integrations: &[ActiveIntegration],
+        ledgers: &[Ledger],
+        messages: &[SentMessage],
+        may_be_notified: impl Fn(AlertHash) -> bool,
+    ) {
+        let Self { shared, route, batch, found, .. } = self;
+        let names = integrations.iter().map(|integration| self.name_of(integration));
         let group = ObservedGroup {
             key: &batch.key,
             labels: &batch.labels,
             route,
             at: found.at,
-            closed,
+            closed: found.closed.as_ref(),
             actor: None,
+            ledgers: &Vec::from_iter(names.zip(ledgers)),
         };
+
         for members in found.observed.chunks(NOTED_TOGETHER) {
-            shared.note_timelines(&group, members, &messages);
+            shared.note_timelines(&group, members, messages, &may_be_notified);
         }
+    }
+
+    fn name_of(&self, integration: &ActiveIntegration) -> String {
+        let name = integration_name(&integration.addressee.kind, integration.addressee.index);
+
+        if self.shared.options.notify_dry_run { format!("{name} ({DRY_RUN})") } else { name }
     }
 }
 
@@ -149,14 +191,14 @@ impl Shared {
         group: &ObservedGroup<'_>,
         members: &[ObservedMember],
         messages: &[SentMessage],
+        may_be_notified: impl Fn(AlertHash) -> bool,
     ) {
         let target = group_sum(group.key, &group.route.receiver);
         let seen = members.iter().map(|member| {
             let key = timeline_key(member.alert, target);
             let sign = member.muted_by.as_ref().map(MuteSource::sign);
             let sum = timeline::sum(member.has_ended, sign);
-            let is_notified = messages.iter().any(|message| message.lists(member.hash));
-            Seen { member, key, sum, is_notified }
+            Seen { member, key, sum, is_notified: may_be_notified(member.hash) }
         });
         let may_start = self.history_limit().is_none();
         let outdated = self.tables.timelines.outdated(seen, group.at, may_start);
@@ -187,8 +229,11 @@ impl Shared {
                     mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
                     muted_at: muted_by.and_then(|by| by.since(&timeline)).unwrap_or(group.at),
                 };
+                let confirmations = group.ledgers.iter().filter_map(|(name, ledger)| {
+                    Some((&**name, ledger.notified_at(member.hash, times.episode_start())?))
+                });
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
-                if timeline.note(observation, notified) || is_old {
+                if timeline.note_with(observation, confirmations, notified) || is_old {
                     timeline.set_summary(summary(&alert));
                     let body = group.encode(&labels, &alert, &timeline);
                     let (key, expires_at_ms) = (body::copy(&key), expires_at.as_millisecond());

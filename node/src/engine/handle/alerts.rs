@@ -151,6 +151,11 @@ impl Handle {
         DeliveryReader::new(&self.shared).with_past(alerts)
     }
 
+    /// The same without the groups that the alerts have left.
+    pub(crate) fn current_deliveries(&self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
+        DeliveryReader::new(&self.shared).of_alerts(alerts)
+    }
+
     /// The same for all alerts of a group, by integration.
     pub(crate) fn group_deliveries(&self, group: GroupId) -> Vec<Delivery> {
         DeliveryReader::new(&self.shared).of_group(group, None)

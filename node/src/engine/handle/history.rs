@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
 use tocsin_core::message_id::MessageId;
+use tocsin_core::nflog::integration_name;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::report::Report;
 use tocsin_core::time;
 
 use super::Handle;
 use crate::engine::read::outages::{FoundOutages, OutageView};
-use crate::engine::tables::history::{HistoryTable, Latest};
+use crate::engine::tables::history::{Failing, HistoryTable};
 use crate::engine::tables::nflog::LogTable;
 use crate::engine::tables::pairs::Iter as PairIter;
 use crate::engine::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable, timeline_key};
@@ -128,12 +130,39 @@ impl Handle {
         self.shared.metrics.notifications(receiver)
     }
 
-    /// The name of a receiver's fallback, and the last results of its integrations in that role.
+    /// The name of a receiver's fallback.
     #[must_use]
-    pub fn fallback(&self, receiver: &str) -> Option<(Box<str>, Vec<Latest>)> {
+    pub fn fallback(&self, receiver: &str) -> Option<Box<str>> {
         let active = self.shared.active.load();
-        let integrations = || active.integrations(receiver).iter().filter(|one| one.is_fallback());
-        let latest = integrations().filter_map(|one| self.history().latest_of(&one.addressee));
-        Some((integrations().next()?.receiver.clone(), latest.collect()))
+        let fallback = active.integrations(receiver).iter().find(|one| one.is_fallback());
+
+        fallback.map(|one| one.receiver.clone())
     }
+
+    /// The last results of a receiver's integrations, and of its fallback's in that role.
+    pub(crate) fn last_results(&self, receiver: &str) -> Vec<LastResult> {
+        let active = self.shared.active.load();
+        let now = self.now();
+
+        let results = active.integrations(receiver).iter().filter_map(|integration| {
+            let addressee = &*integration.addressee;
+            let latest = self.history().latest_of(addressee)?;
+
+            Some(LastResult {
+                integration: integration_name(&addressee.kind, addressee.index),
+                sent: latest.sent,
+                failing: latest.into_failure().filter(|one| one.counts(addressee, false, now)),
+            })
+        });
+        results.collect()
+    }
+}
+
+/// What an integration has last done, in any group and on any node.
+pub(crate) struct LastResult {
+    /// Such as `slack 2` or `fallback email`.
+    pub(crate) integration: String,
+    pub(crate) sent: Option<Timestamp>,
+    /// A recent failure. Only the backlog knows an older one whose message is still owed.
+    pub(crate) failing: Option<Failing>,
 }

@@ -47,6 +47,15 @@ pub(crate) struct Undelivered {
     pub(crate) fallback: Option<(Box<str>, Vec<Fingerprint>)>,
 }
 
+impl Undelivered {
+    /// Keeps the failure that began first.
+    fn add_failure(&mut self, target: &Target) {
+        let failures = self.failing.take().into_iter().chain(target.failure.clone());
+
+        self.failing = failures.min_by_key(|one| one.since);
+    }
+}
+
 impl Shared {
     pub(in crate::engine) fn backlog(&self) -> Backlog {
         let active = self.active.load_full();
@@ -108,6 +117,11 @@ impl Census<'_> {
                     self.out_of_hours.insert(*alert);
                 }
                 DeliveryState::Muted(_) | DeliveryState::NoIntegration => {}
+                DeliveryState::Lost if *fires => {
+                    self.unmuted.push(*alert);
+                    self.due.insert(*alert);
+                    self.failing.insert(*alert);
+                }
                 DeliveryState::Waiting { .. } => _ = self.waiting.insert(*alert),
                 _ => self.unmuted.push(*alert),
             }
@@ -126,12 +140,17 @@ impl Census<'_> {
 
         let recipient = target.fallback.as_deref().unwrap_or(&target.receiver);
         if let Some(alerts) = self.at_fallbacks.get_mut(recipient) {
-            alerts.extend(notified.clone().map(|one| one.alert));
+            // An alert that is owed again has fired anew since its notification.
+            let current = notified.clone().filter(|one| one.due_since.is_none());
+            alerts.extend(current.map(|one| one.alert));
         }
 
-        if target.failure.is_some() && target.fallback.is_none() {
-            let failing = notified.filter(|one| matches!(one.state, DeliveryState::Failing(_)));
-            self.undelivered(target).repeats.extend(failing.map(|one| one.alert));
+        let mut failing =
+            notified.filter(|one| matches!(one.state, DeliveryState::Failing(_))).peekable();
+        if failing.peek().is_some() {
+            let all = self.undelivered(target);
+            all.add_failure(target);
+            all.repeats.extend(failing.filter(|_| target.fallback.is_none()).map(|one| one.alert));
         }
     }
 
@@ -149,10 +168,9 @@ impl Census<'_> {
         let late =
             oldest.due_since.is_some_and(|since| self.is_late(since)).then(|| oldest.clone());
         let all = self.undelivered(target);
-        let failures = all.failing.take().into_iter().chain(target.failure.clone());
 
         all.alerts.extend(alerts);
-        all.failing = failures.min_by_key(|one| one.since);
+        all.add_failure(target);
         all.late = all.late.take().into_iter().chain(late).min_by_key(|one| one.due_since);
     }
 

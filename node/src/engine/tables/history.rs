@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -11,6 +12,7 @@ use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::history::{Attempt, History, Outcome, SENDER_LOST};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
+use tocsin_core::time;
 
 use super::body;
 use super::history_body::{AttemptBody, HistoryBody, UnconfirmedBody};
@@ -18,10 +20,12 @@ use super::keyed::{self, KeyedRows};
 use super::ledger::Addressee;
 use super::nflog;
 use super::nflog_body::LogBody;
-use crate::notify::Integration;
 
 /// The group key under which successful test notifications are kept. No route has it.
 pub(in crate::engine) const TEST_GROUP: &str = "{test}:{}";
+
+/// How long a failure counts after its last attempt, if nothing is owed.
+const FAILURE_COUNTS_FOR: Duration = Duration::from_secs(3600);
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
@@ -33,13 +37,13 @@ pub struct HistoryTable {
 
 /// The last results of an integration, whatever the group.
 #[derive(Debug, Clone, Default)]
-pub struct Latest {
+pub(in crate::engine) struct Latest {
     /// When a notification last arrived.
-    pub sent: Option<Timestamp>,
+    pub(in crate::engine) sent: Option<Timestamp>,
     /// When a test notification last arrived.
     tested: Option<Timestamp>,
     /// Set while the last attempt of all has failed.
-    pub failing: Option<Failing>,
+    failing: Option<Failing>,
 }
 
 /// Attempts of an integration fail.
@@ -51,18 +55,36 @@ pub struct Failing {
     pub at: Timestamp,
     /// Why that one failed.
     pub why: Box<str>,
+    /// The hash of the destination. Releases up to 1.4.0 store none.
+    pub destination: Option<u64>,
 }
 
 impl Failing {
-    /// False if the sending node was lost, which says nothing about the receiver.
-    pub(crate) fn blames_receiver(&self) -> bool {
+    /// Whether the failure means that the integration is failing now. Marks, findings and the
+    /// Routes page all ask here. `is_owed`: the message that failed is still due.
+    ///
+    /// A lost sender says nothing about the receiver, and neither does the failure of a destination
+    /// that a reload has since replaced.
+    pub(in crate::engine) fn counts(&self, of: &Addressee, is_owed: bool, now: Timestamp) -> bool {
         *self.why != *SENDER_LOST
+            && self.destination.is_none_or(|destination| destination == of.destination)
+            && (is_owed || time::since(now, self.at) < FAILURE_COUNTS_FOR)
+    }
+
+    /// Whether an outage that began at `since`, at that destination, continues this one.
+    fn is_continued(&self, since: Timestamp, destination: Option<u64>) -> bool {
+        self.destination == destination && time::since(since, self.at) < FAILURE_COUNTS_FOR
     }
 }
 
 impl Latest {
+    /// The last failure of all, if no success has followed. See [`Failing::counts`].
+    pub(in crate::engine) fn into_failure(self) -> Option<Failing> {
+        self.failing
+    }
+
     /// Histories come in any order.
-    fn add(&mut self, history: &History, is_test: bool) {
+    fn add(&mut self, history: &History, destination: Option<u64>, is_test: bool) {
         let last = history.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
         let Some(Attempt { at, text, .. }) = last else { return };
         let known = self.failing.take();
@@ -73,11 +95,15 @@ impl Latest {
                 known
             }
             (Some(since), Some(known)) if *at < known.at => {
-                Some(Failing { since: since.min(known.since), ..known })
+                let older = Failing { since, at: *at, why: Box::default(), destination };
+                let is_one_outage = older.is_continued(known.since, known.destination);
+                let since = if is_one_outage { since.min(known.since) } else { known.since };
+                Some(Failing { since, ..known })
             }
             (Some(since), known) => {
+                let known = known.filter(|known| known.is_continued(since, destination));
                 let since = known.map_or(since, |known| known.since.min(since));
-                Some(Failing { since, at: *at, why: text.clone() })
+                Some(Failing { since, at: *at, why: text.clone(), destination })
             }
         };
         let sent = self.sent.max(self.tested).unwrap_or(Timestamp::MIN);
@@ -95,14 +121,20 @@ impl HistoryTable {
     /// The last attempts of an integration for a group.
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<History> {
+        Some(self.with_destination(key)?.0)
+    }
+
+    /// The same, with the destination of the last failure.
+    fn with_destination(&self, key: &EntryKey) -> Option<(History, Option<u64>)> {
         stored(&self.lock().get(key.text())?.value)
     }
 
     /// The failure of an integration's last attempt for one group, unless a test has succeeded
     /// since.
     pub(in crate::engine) fn failing(&self, key: &EntryKey) -> Option<Failing> {
+        let (history, destination) = self.with_destination(key)?;
         let mut latest = Latest::default();
-        latest.add(&self.get(key)?, false);
+        latest.add(&history, destination, false);
 
         let tested = self.latest_by_key(keyed::split(key.text()).1).and_then(|all| all.tested);
         latest.failing.filter(|failing| tested < Some(failing.at))
@@ -135,18 +167,12 @@ impl HistoryTable {
     pub fn all(&self) -> impl Iterator<Item = (String, History)> {
         let keys = self.lock().keys().filter(|key| keyed::split(key).0 != TEST_GROUP);
         keys.filter_map(|key| {
-            let history = stored(&self.lock().get(&key)?.value)?;
+            let (history, _) = stored(&self.lock().get(&key)?.value)?;
             Some((key, history))
         })
     }
 
-    /// The last results of an integration.
-    #[must_use]
-    pub fn latest(&self, receiver: &str, integration: &Integration) -> Option<Latest> {
-        self.latest_by_key(&format!(":{receiver}/{}/{}", integration.kind, integration.index))
-    }
-
-    /// The same for the integration of a ledger, which may be a fallback.
+    /// The last results of an integration, which may be a fallback.
     pub(in crate::engine) fn latest_of(&self, addressee: &Addressee) -> Option<Latest> {
         let Addressee { receiver, kind, index, .. } = addressee;
         self.latest_by_key(&format!(":{receiver}/{kind}/{index}"))
@@ -161,48 +187,72 @@ impl HistoryTable {
         self.version.load(Ordering::Relaxed)
     }
 
-    /// Adds an attempt of this node.
+    /// Adds an attempt that says nothing against the destination, or a drop.
     pub(in crate::engine) fn write(
         &self,
         writer: &mut Writer<'_>,
         key: &EntryKey,
         attempt: Attempt,
     ) {
-        if let Some((draft, history)) = self.draft(key, attempt) {
-            let now = writer.moment();
-            writer.put_decoded(draft, now, |record| {
-                self.store(key.text(), record, &history);
-            });
-        }
+        let (mut history, destination) = self.with_destination(key).unwrap_or_default();
+        history.push(attempt);
+
+        self.write_history(writer, key, &history, destination);
     }
 
-    /// The history with one more attempt, and its record.
-    fn draft(&self, key: &EntryKey, attempt: Attempt) -> Option<(Draft, History)> {
-        let mut history = self.get(key).unwrap_or_default();
+    /// Adds an attempt that has failed at this destination.
+    pub(in crate::engine) fn write_failure(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        attempt: Attempt,
+        destination: u64,
+    ) {
+        let (mut history, former) = self.with_destination(key).unwrap_or_default();
+        if former.is_some_and(|former| former != destination) {
+            history.forget_outage();
+        }
         history.push(attempt);
+
+        self.write_history(writer, key, &history, Some(destination));
+    }
+
+    fn write_history(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        history: &History,
+        destination: Option<u64>,
+    ) {
+        let Some(expires_at) = history.expires_at() else { return };
         let draft = Draft {
             kind: kind::HISTORY,
             key: body::copy(key.text().as_bytes()),
             rank: 0,
-            expires_at_ms: history.expires_at()?.as_millisecond(),
-            body: encode(&history, Vec::new()),
+            expires_at_ms: expires_at.as_millisecond(),
+            body: encode(history, destination, Vec::new()),
         };
-        Some((draft, history))
+
+        let now = writer.moment();
+        writer.put_decoded(draft, now, |record| {
+            self.store(key.text(), record, history, destination);
+        });
     }
 
-    /// `history` is what the record says.
-    fn store(&self, key: &str, record: &Record, history: &History) {
+    /// `history` and `destination` are what the record says.
+    fn store(&self, key: &str, record: &Record, history: &History, destination: Option<u64>) {
         let (group, integration) = keyed::split(key);
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         let known = match latest.get_mut(integration) {
             Some(known) => known,
             None => latest.entry(integration.into()).or_default(),
         };
-        known.add(history, group == TEST_GROUP);
+        known.add(history, destination, group == TEST_GROUP);
         drop(latest);
         let old = self.lock().put(key, record, record.body[..].into());
         let fails = |history: &History| history.failing_since().is_some();
-        if !(fails(history) && old.and_then(|old| stored(&old)).as_ref().is_some_and(fails)) {
+        if !(fails(history) && old.and_then(|old| stored(&old)).is_some_and(|(old, _)| fails(&old)))
+        {
             self.version.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -218,7 +268,9 @@ impl Table for HistoryTable {
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
-        self.store(body::text(&record.key)?, record, &read(body::decode(&record.body)?)?);
+        let (history, destination) = read(body::decode(&record.body)?)?;
+
+        self.store(body::text(&record.key)?, record, &history, destination);
         Ok(())
     }
 
@@ -227,9 +279,10 @@ impl Table for HistoryTable {
         let [older, newer] =
             if current.stamp < record.stamp { [&current, record] } else { [record, &current] };
 
-        let merged = stored(&newer.body)?.merged(&stored(&older.body)?)?;
+        let (history, destination) = stored(&newer.body)?;
+        let merged = history.merged(&stored(&older.body)?.0)?;
         let unconfirmed = UnconfirmedBody::decode(&*newer.body).ok()?.unconfirmed;
-        Some(encode(&merged, unconfirmed))
+        Some(encode(&merged, destination, unconfirmed))
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
@@ -245,7 +298,7 @@ impl Table for HistoryTable {
     }
 }
 
-fn encode(history: &History, unconfirmed: Vec<LogBody>) -> Bytes {
+fn encode(history: &History, destination: Option<u64>, unconfirmed: Vec<LogBody>) -> Bytes {
     let attempts = history.iter().map(|attempt| AttemptBody {
         at: Some(attempt.at.into()),
         node: attempt.node.as_ref().to_owned(),
@@ -260,19 +313,25 @@ fn encode(history: &History, unconfirmed: Vec<LogBody>) -> Bytes {
         firing: attempt.firing,
         resolved: attempt.resolved,
     });
-    let (dropped, failing_since) = (history.dropped(), history.failing_since().map(Into::into));
-    body::encode(&HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since })
+
+    body::encode(&HistoryBody {
+        attempts: attempts.collect(),
+        unconfirmed,
+        dropped: history.dropped(),
+        failing_since: history.failing_since().map(Into::into),
+        failing_destination: history.failing_since().and(destination),
+    })
 }
 
 /// Never `None`: the body was read when it was stored.
-fn stored(body: &[u8]) -> Option<History> {
+fn stored(body: &[u8]) -> Option<(History, Option<u64>)> {
     body::decode(body).and_then(read).ok()
 }
 
-fn read(body: HistoryBody) -> Result<History, Malformed> {
+fn read(body: HistoryBody) -> Result<(History, Option<u64>), Malformed> {
     let attempts = body.attempts.into_iter().map(attempt).collect::<Result<_, _>>()?;
     let since = body.failing_since.map(|since| body::moment(Some(since), "failing_since"));
-    Ok(History::new(attempts, body.dropped, since.transpose()?))
+    Ok((History::new(attempts, body.dropped, since.transpose()?), body.failing_destination))
 }
 
 fn attempt(body: AttemptBody) -> Result<Attempt, Malformed> {
@@ -310,9 +369,16 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let (draft, _) = histories.draft(&key, attempt).unwrap();
-        let Draft { kind, key, expires_at_ms, body, .. } = draft;
-        let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
+        let mut history = histories.get(&key).unwrap_or_default();
+        history.push(attempt);
+
+        let record = Record {
+            kind: kind::HISTORY,
+            key: body::copy(key.text().as_bytes()),
+            stamp: Stamp::default(),
+            expires_at_ms: i64::MAX,
+            body: encode(&history, None, Vec::new()),
+        };
         histories.put(&record, true).unwrap();
     }
 

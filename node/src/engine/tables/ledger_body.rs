@@ -82,6 +82,11 @@ struct RowsBody {
     closed: u64,
     #[prost(uint64, tag = "7")]
     touched: u64,
+    /// Absent only in records of releases up to 1.4.0, which also drop it when they write.
+    #[prost(uint64, optional, tag = "8")]
+    notified: Option<u64>,
+    #[prost(uint64, tag = "9")]
+    cleared: u64,
 }
 
 #[derive(Message)]
@@ -115,6 +120,8 @@ struct ConfirmedBody {
     is_partial: bool,
     #[prost(btree_map = "string, message", tag = "5")]
     data: BTreeMap<String, DataBody>,
+    #[prost(bool, tag = "6")]
+    is_lost: bool,
 }
 
 /// Equal ledgers have equal bytes.
@@ -123,11 +130,16 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
     for (hash, row) in &ledger.rows {
         by_row.entry(*row).or_default().push(hash.0);
     }
-    let rows = by_row.into_iter().map(|(row, hashes)| {
-        let Row { episode, owed, told, opened, closed, touched } = row;
-        let [episode, owed, told, opened, closed, touched] =
-            [episode, owed, told, opened, closed, touched].map(|moment| moment.0);
-        RowsBody { hashes, episode, owed, told, opened, closed, touched }
+    let rows = by_row.into_iter().map(|(row, hashes)| RowsBody {
+        hashes,
+        episode: row.episode.0,
+        owed: row.owed.0,
+        told: row.told.0,
+        opened: row.opened.0,
+        closed: row.closed.0,
+        touched: row.touched.0,
+        notified: Some(row.notified.0),
+        cleared: row.cleared.0,
     });
 
     let (fallback_moment, fallback_cause) = ledger.fallback_cause.clone().unzip();
@@ -151,6 +163,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
             at: Some(sent.at.into()),
             tick: Some(sent.tick.into()),
             is_partial: sent.is_partial,
+            is_lost: sent.is_lost,
             data: encode_data(&sent.data),
         }),
         streak: ledger.streak.as_ref().map(|streak| StreakBody {
@@ -175,12 +188,10 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
     let ledger: LedgerBody = body::decode(bytes)?;
+    let confirmed_at = Moment(ledger.sent.as_ref().map_or(0, |sent| sent.moment));
     let rows = ledger.rows.into_iter().flat_map(|rows| {
-        let RowsBody { hashes, episode, owed, told, opened, closed, touched } = rows;
-        let [episode, owed, told, opened, closed, touched] =
-            [episode, owed, told, opened, closed, touched].map(Moment);
-        let row = Row { episode, owed, told, opened, closed, touched };
-        hashes.into_iter().map(move |hash| (AlertHash(hash), row))
+        let row = decode_row(&rows, confirmed_at);
+        rows.hashes.into_iter().map(move |hash| (AlertHash(hash), row))
     });
 
     Ok(Ledger {
@@ -197,6 +208,22 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
         ended_at: body::optional_moment(ledger.ended_at, "ended_at")?,
         key_suffix: ledger.key_suffix_moment.map(Moment).zip(ledger.key_suffix),
     })
+}
+
+fn decode_row(rows: &RowsBody, confirmed_at: Moment) -> Row {
+    let row = Row {
+        episode: Moment(rows.episode),
+        owed: Moment(rows.owed),
+        told: Moment(rows.told),
+        opened: Moment(rows.opened),
+        closed: Moment(rows.closed),
+        touched: Moment(rows.touched),
+        notified: Moment::NEVER,
+        cleared: Moment(rows.cleared),
+    };
+
+    let notified = rows.notified.map_or_else(|| row.inferred_notified(confirmed_at), Moment);
+    Row { notified, ..row }
 }
 
 fn decode_streak(streak: StreakBody) -> Result<Streak, Malformed> {
@@ -231,6 +258,44 @@ fn decode_sent(sent: ConfirmedBody) -> Result<Confirmed, Malformed> {
         at: body::moment(sent.at, "at")?,
         tick: body::moment(sent.tick, "tick")?,
         is_partial: sent.is_partial,
+        is_lost: sent.is_lost,
         data: decode_data(sent.data),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn confirmations_are_inferred_only_in_records_of_older_releases() {
+        let sent = Confirmed {
+            moment: Moment(20),
+            at: Timestamp::UNIX_EPOCH,
+            tick: Timestamp::UNIX_EPOCH,
+            is_partial: false,
+            is_lost: false,
+            data: BTreeMap::new(),
+        };
+        let row = |[episode, owed, told, opened]: [u64; 4]| Row {
+            episode: Moment(episode),
+            owed: Moment(owed),
+            told: Moment(told),
+            opened: Moment(opened),
+            ..Row::default()
+        };
+
+        // Known; acknowledged after the message of moment 10; tried with an unknown outcome.
+        let rows = [[1, 1, 1, 20], [15, 1, 1, 10], [1, 1, 0, 10]].map(row);
+        let rows = (0..).map(AlertHash).zip(rows).collect();
+        let ledger = Ledger { rows, sent: Some(sent), ..Ledger::default() };
+        assert_eq!(decode(&encode(&ledger)).unwrap(), ledger);
+
+        let mut older: LedgerBody = body::decode(&encode(&ledger)).unwrap();
+        older.rows.iter_mut().for_each(|rows| rows.notified = None);
+        let inferred = decode(&body::encode(&older)).unwrap().rows.into_values();
+        assert_eq!(Vec::from_iter(inferred.map(|row| row.notified.0)), [20, 10, 0]);
+    }
 }

@@ -4,6 +4,7 @@
 //! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.
 
 mod alerts;
+mod answers;
 mod breach;
 mod catch_up;
 mod delivery;
@@ -22,6 +23,7 @@ mod spans;
 
 use std::collections::BTreeMap;
 
+pub(super) use answers::wrong_answers;
 pub(super) use breach::{Breach, Verdict};
 pub(super) use report::report;
 

@@ -7,7 +7,7 @@ use tocsin_service::sim::seeds;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Replay;
-use crate::sim::check::{Breach, Verdict, check, report};
+use crate::sim::check::{Breach, Verdict, check, report, wrong_answers};
 use crate::sim::generate::{base_scenario, scenario};
 use crate::sim::run::run;
 use crate::sim::scenario::{MINUTE, Scenario};
@@ -18,6 +18,15 @@ const BUDGETS: [(Verdict, f64); 2] = [(Verdict::Timing, 0.005), (Verdict::Duplic
 #[test]
 fn random_scenarios_keep_the_promises_level_2() {
     check_all(seeds(32).map(scenario).collect());
+}
+
+#[test]
+fn nodes_say_truly_who_was_notified() {
+    let fits = |scenario: &Scenario| {
+        !scenario.has_cluster_faults() && !scenario.faults.is_empty() && scenario.alerts.len() < 20
+    };
+
+    check_all((0..).map(scenario).filter(fits).take(4).collect());
 }
 
 /// In both seeds, a peer's debt reaches a node on which only the muted twin still has the alert.
@@ -145,11 +154,17 @@ fn check_all(scenarios: Vec<Scenario>) -> BTreeSet<Verdict> {
     assert!(!scenarios.is_empty(), "no seed ran: none of the seeds gives a fitting scenario");
 
     let mut found = BTreeMap::<(Verdict, Breach), Vec<u64>>::new();
+    let mut wrongly_answered = Vec::new();
     for scenario in &scenarios {
         let seed = scenario.seed;
         let replay = Replay(seed);
         let trace = run(scenario);
         println!("digest {seed} {:016x}", xxh3_64(format!("{trace:?}").as_bytes()));
+
+        if let Some(answer) = wrong_answers(scenario, &trace).first() {
+            println!("seed {seed}: wrong {answer}\nreplay: {}\n", replay.command());
+            wrongly_answered.push(seed);
+        }
 
         let mut violations = check(scenario, &trace);
         violations.sort_by_key(|violation| (violation.verdict, violation.breach));
@@ -170,6 +185,7 @@ fn check_all(scenarios: Vec<Scenario>) -> BTreeSet<Verdict> {
 
     let failures = Vec::from_iter(found.iter().filter(|((verdict, _), _)| verdict.fails_run()));
     assert!(failures.is_empty(), "seeds by breach: {failures:?}");
+    assert!(wrongly_answered.is_empty(), "seeds with wrong answers: {wrongly_answered:?}");
     for (verdict, share) in BUDGETS {
         let of_verdict = found.iter().filter(|((one, _), _)| *one == verdict);
         let count = BTreeSet::from_iter(of_verdict.flat_map(|(_, seeds)| seeds)).len();

@@ -16,7 +16,7 @@ use tocsin_service::web::Body;
 
 use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
-use crate::engine::AlertView;
+use crate::engine::{AlertView, Target};
 use crate::message::{ENVIRONMENTS, severity_rank};
 use crate::ui::parts::alert_line::{self, AlertLine};
 use crate::ui::parts::cover;
@@ -369,11 +369,30 @@ fn shown(
         out.push(shown_group(app, request, params, group, rows, more));
     }
     has_next |= !is_alone && groups.len().saturating_sub(first) > room.groups;
+    add_marks(app, &groups[first.min(groups.len())..][..out.len()], &mut out);
     labels::name_inhibitors(&app.engine, out.iter_mut().flat_map(|group| &mut group.rows));
     if routes.iter().any(|(_, route)| route.is_escalation()) {
         note_escalations(app, &mut out, request.now);
     }
     (out, has_next)
+}
+
+/// Gives each group the marks of its listed alerts. One call reads each ledger once.
+fn add_marks(app: &App, groups: &[SurveyGroup], shown: &mut [ShownGroup]) {
+    let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert);
+    let mut deliveries = app.engine.current_deliveries(&Vec::from_iter(alerts)).into_iter();
+
+    for (group, shown) in groups.iter().zip(shown) {
+        let own = deliveries.by_ref().take(group.facts.len()).flatten();
+
+        shown.receivers =
+            Vec::from_iter(marks::of_alerts(&app.engine, own).into_iter().map(|mark| {
+                let Target { group_labels, group_key, receiver, .. } = &*mark.target;
+                let labels = group_labels.as_ref().map(|labels| labels.read(group_key));
+                let link = card_of(&labels.unwrap_or_default(), receiver);
+                (mark, link)
+            }));
+    }
 }
 
 /// The receivers of an alert that its group does not name, without escalations.
@@ -444,10 +463,6 @@ fn shown_group(
         }
     });
     let acknowledged = group.facts.iter().filter(|fact| fact.acknowledgement.is_some()).count();
-    let marks = |GroupRoute { id, route, labels }: &GroupRoute| {
-        let marks = marks::of_receivers(&app.engine, &app.engine.group_deliveries(*id));
-        marks.into_iter().zip(std::iter::repeat(card_of(labels, &route.receiver)))
-    };
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
@@ -473,7 +488,7 @@ fn shown_group(
         rank,
         is_named: !group.labels.get("alertname").is_empty(),
         since: When::distance(since, request.now),
-        receivers: group.routes.iter().flat_map(marks).collect(),
+        receivers: Vec::new(),
         count: group.facts.len(),
         rows,
         more,

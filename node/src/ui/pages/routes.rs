@@ -12,13 +12,14 @@ use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, parse_matchers};
 use tocsin_core::mute::{Intervals, out_of_hours};
 use tocsin_core::route::{GroupBy, Route, RouteIndex, Routes};
+use tocsin_core::timeline::of_fallback;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::duration::format_duration;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::{AlertQuery, GroupQuery, Latest};
-use crate::health::cause;
+use crate::engine::{AlertQuery, Failing, GroupQuery};
+use crate::health::{Failures, cause};
 use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::link;
 use crate::ui::parts::when::When;
@@ -73,25 +74,45 @@ struct ShownReceiver {
     used: bool,
     sent: u64,
     failed: u64,
-    results: LastResults,
+    results: ShownResults,
     /// The fallback's name, and its results for this receiver.
-    fallback: Option<(Box<str>, LastResults)>,
+    fallback: Option<(Box<str>, ShownResults)>,
     to: String,
 }
 
-struct LastResults {
+/// The results of a receiver's own integrations, or of its fallback's.
+#[derive(Clone, Copy, Default)]
+struct LastResults<'a> {
+    sent: Option<Timestamp>,
+    failing: Option<&'a Failing>,
+}
+
+struct ShownResults {
     sent: Option<When>,
     /// Since when notifications fail, and why.
     trouble: Option<(When, String)>,
 }
 
-impl LastResults {
-    fn new(integrations: &[Latest], now: Timestamp) -> Self {
-        let sent = integrations.iter().filter_map(|latest| latest.sent).max();
-        let failing = integrations.iter().find_map(|latest| latest.failing.as_ref());
-        Self {
-            sent: sent.map(|at| When::distance(at, now)),
-            trouble: failing.map(|failing| (When::moment(failing.since), cause(&failing.why))),
+impl<'a> LastResults<'a> {
+    fn read(app: &App, failures: &'a Failures, receiver: &str, is_fallback: bool) -> Self {
+        let is_wanted = |integration: &str| of_fallback(integration).is_some() == is_fallback;
+        let results = app.engine.last_results(receiver).into_iter();
+        let sent = results.filter(|one| is_wanted(&one.integration)).filter_map(|one| one.sent);
+
+        let mut failures = failures.iter();
+        let failing =
+            failures.find(|((name, integration), _)| name == receiver && is_wanted(integration));
+        Self { sent: sent.max(), failing: failing.map(|(_, failing)| failing) }
+    }
+
+    fn joined(self, other: Self) -> Self {
+        Self { sent: self.sent.max(other.sent), failing: self.failing.or(other.failing) }
+    }
+
+    fn shown(self, now: Timestamp) -> ShownResults {
+        ShownResults {
+            sent: self.sent.map(|at| When::distance(at, now)),
+            trouble: self.failing.map(|one| (When::moment(one.since), cause(&one.why))),
         }
     }
 }
@@ -275,17 +296,22 @@ fn to_receiver(name: &str) -> String {
 
 fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
     let config = app.engine.config();
-    let mut as_fallback = HashMap::<_, Vec<_>>::new();
-    for (name, latest) in config.receivers.iter().filter_map(|one| app.engine.fallback(&one.name)) {
-        as_fallback.entry(name).or_default().extend(latest);
+    let (failures, _) = app.health.failures();
+    let read =
+        |receiver: &str, is_fallback| LastResults::read(app, &failures, receiver, is_fallback);
+
+    let mut as_fallback = HashMap::<_, LastResults<'_>>::new();
+    for receiver in &config.receivers {
+        if let Some(fallback) = app.engine.fallback(&receiver.name) {
+            let results = as_fallback.entry(fallback).or_default();
+            *results = results.joined(read(&receiver.name, true));
+        }
     }
 
     let shown = config.receivers.iter().map(|receiver| {
         let [sent, failed] = app.engine.notifications(&receiver.name);
         let kinds: Vec<&str> = receiver.integrations.iter().map(|one| one.kind).collect();
-        let latest = |one| app.engine.history().latest(&receiver.name, one);
-        let mut last = as_fallback.remove(&*receiver.name).unwrap_or_default();
-        last.extend(receiver.integrations.iter().filter_map(latest));
+        let last = as_fallback.remove(&*receiver.name).unwrap_or_default();
         let fallback = app.engine.fallback(&receiver.name);
         let is_fallback = is_fallback(&app.engine.config().fallbacks, &receiver.name);
         ShownReceiver {
@@ -294,8 +320,8 @@ fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
             used: is_fallback || config.routes.leads_to(&receiver.name),
             sent,
             failed,
-            results: LastResults::new(&last, now),
-            fallback: fallback.map(|(name, latest)| (name, LastResults::new(&latest, now))),
+            results: last.joined(read(&receiver.name, false)).shown(now),
+            fallback: fallback.map(|name| (name, read(&receiver.name, true).shown(now))),
             to: format!("history{}", link::query([("receiver", &*receiver.name)])),
         }
     });

@@ -8,7 +8,7 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 
 use super::when::When;
-use crate::engine::{Delivery, DeliveryState, Handle};
+use crate::engine::{Delivery, DeliveryState, Handle, Target};
 use crate::health::wording::{self, Phrase, Piece};
 
 #[derive(Template)]
@@ -33,6 +33,31 @@ pub(crate) struct Mark {
     pub(crate) status: ShownPhrase,
     /// See [`DeliveryState::rank`].
     pub(crate) rank: u8,
+    /// Where the alert stands that the mark describes.
+    pub(crate) target: Arc<Target>,
+}
+
+/// One mark for each receiver of these deliveries, which may belong to any groups. An escalation
+/// gets a mark once it is due.
+pub(crate) fn of_alerts(engine: &Handle, deliveries: impl Iterator<Item = Delivery>) -> Vec<Mark> {
+    let is_pending_escalation = |one: &Delivery| {
+        let is_reached = one.due_since.is_some() || one.notified_at.is_some();
+        one.target.is_escalation && !is_reached && !matches!(one.state, DeliveryState::Lost)
+    };
+
+    let mut receivers = Vec::<Vec<Delivery>>::new();
+    for delivery in deliveries.filter(|one| !is_pending_escalation(one)) {
+        match receivers.iter_mut().find(|all| all[0].target.receiver == delivery.target.receiver) {
+            Some(all) => all.push(delivery),
+            None => receivers.push(vec![delivery]),
+        }
+    }
+
+    let marks = receivers.into_iter().flat_map(|mut all| {
+        all.sort_by_key(|one| one.target.fallback.is_some());
+        of_receivers(engine, &all)
+    });
+    marks.collect()
 }
 
 /// The marks of a group's receiver and, if it has any of the alerts, of its fallback.
@@ -64,24 +89,36 @@ fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) ->
     // The mark says so if it speaks for only some of the alerts, as a fallback's mark may.
     let class = |one: &Delivery| (is_muted(one), one.notified_at.map(|_| one.state.rank()));
     let alike = part.iter().filter(is_current).filter(|one| class(one) == class(worst));
-    let all = group.iter().filter(is_current).filter(|one| is_muted(worst) || !is_muted(one));
+    // A fallback may have had the resolution of an alert that the receiver is still owed.
+    let is_counted = |one: &&Delivery| {
+        (is_muted(worst) || !is_muted(one)) && (one.fires || worst.target.fallback.is_none())
+    };
+    let all = group.iter().filter(is_current).filter(is_counted);
     let is_whole = alike.clone().count() == all.clone().count();
     let share = (!is_whole).then(|| (count_alerts(alike), count_alerts(all)));
     let share = share.filter(|(some, all)| some < all);
 
     let mut phrase = wording::status(engine, worst);
+    let has_alert = |one: &Delivery| {
+        one.alert == worst.alert
+            && one.notified_at.is_some()
+            && one.target.integration != worst.target.integration
+    };
+    if worst.notified_at.is_none() && part.iter().any(has_alert) {
+        phrase = Phrase::new(format!("({}) ", worst.target.integration)).then(phrase.0);
+    }
     if let Some((some, all)) = share {
         phrase = phrase.text(format!(" ({some} of {all} alerts)"));
     }
 
     let kind = match worst.state {
-        DeliveryState::Failing(_) => "failed",
+        DeliveryState::Failing(_) | DeliveryState::Lost => "failed",
         DeliveryState::Delivered if share.is_none() => "sent",
         _ if is_muted(worst) => "muted",
         _ => "waiting",
     };
     let status = ShownPhrase { phrase, now: engine.now() };
-    Some(Mark { name, kind, status, rank: worst.state.rank() })
+    Some(Mark { name, kind, status, rank: worst.state.rank(), target: Arc::clone(&worst.target) })
 }
 
 fn count_alerts<'a>(deliveries: impl Iterator<Item = &'a Delivery>) -> usize {

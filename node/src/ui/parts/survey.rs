@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::group::GroupId;
 use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matchers;
@@ -72,14 +71,13 @@ pub(crate) struct SurveyGroup {
 
 /// A group of the engine, without its alerts.
 pub(crate) struct GroupRoute {
-    pub(crate) id: GroupId,
     pub(crate) route: RouteRef,
     pub(crate) labels: Arc<Labels>,
 }
 
 impl From<&GroupView> for GroupRoute {
     fn from(group: &GroupView) -> Self {
-        Self { id: group.id, route: group.route.clone(), labels: Arc::clone(group.labels()) }
+        Self { route: group.route.clone(), labels: Arc::clone(group.labels()) }
     }
 }
 

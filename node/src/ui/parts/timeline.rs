@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::time;
-use tocsin_core::timeline::{EXPIRED, EventKind, MutedBy, TimelineLine, of_fallback};
+use tocsin_core::timeline::{EXPIRED, EventKind, LOST_SUFFIX, MutedBy, TimelineLine, of_fallback};
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
@@ -141,6 +141,9 @@ impl Role {
             EventKind::Muted(_) => Self::Mute,
             EventKind::Notified { resolved: true, .. } | EventKind::Unmuted { .. } => Self::Detail,
             EventKind::Notified { integration, .. } => match of_fallback(integration) {
+                _ if integration.ends_with(LOST_SUFFIX) => {
+                    Self::Page(format!("{receiver}{LOST_SUFFIX}"))
+                }
                 Some(_) => Self::Page(format!("the fallback of {receiver}")),
                 None if integration.contains(DRY_RUN) => {
                     Self::Page(format!("{receiver} ({DRY_RUN})"))

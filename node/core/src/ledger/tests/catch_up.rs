@@ -14,8 +14,14 @@ fn attempt(ledger: &mut Ledger, members: &[MemberState], failure: Option<Failure
     ledger.begin(&content, "node", at(LOOK), moment);
 
     let Content { is_partial, .. } = content;
-    let sent =
-        Confirmed { moment, at: at(LOOK), tick: at(LOOK), is_partial, data: BTreeMap::new() };
+    let sent = Confirmed {
+        moment,
+        at: at(LOOK),
+        tick: at(LOOK),
+        is_partial,
+        is_lost: false,
+        data: BTreeMap::new(),
+    };
     match failure {
         Some(failure) => ledger.fail(&content, moment, failure),
         None => ledger.confirm(&content, sent),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_core::group::GroupId;
+use tocsin_core::group::{GroupId, GroupLabels};
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::notification::Status;
@@ -21,6 +21,7 @@ use crate::engine::tables::alerts::AlertRef;
 pub(super) struct GroupFacts {
     id: GroupId,
     pub(super) key: Arc<str>,
+    labels: GroupLabels,
     pub(super) route: RouteRef,
     /// `None` while a flush runs.
     due: Option<Timestamp>,
@@ -31,7 +32,8 @@ pub(super) struct Member {
     pub(super) alert: Fingerprint,
     pub(super) hash: AlertHash,
     pub(super) status: Status,
-    pub(super) received_at: Timestamp,
+    /// When the alert last began to fire.
+    pub(super) since: Timestamp,
     pub(super) mute: Option<Mute>,
     /// The flush that will find the alert active; only for an alert that is news.
     pub(super) due_at: Option<Timestamp>,
@@ -49,6 +51,7 @@ impl GroupFacts {
             let facts = Self {
                 id,
                 key: Arc::clone(&group.key),
+                labels: group.labels.clone(),
                 route: RouteRef::new(groups.routes(), group.route)?,
                 due: group.due().filter(|_| !group.is_flushing()),
                 is_quiet: group.is_quiet(),
@@ -62,6 +65,7 @@ impl GroupFacts {
         Target {
             group: Some(self.id),
             group_key: Arc::clone(&self.key),
+            group_labels: Some(self.labels.clone()),
             receiver: self.route.receiver.clone(),
             is_escalation: self.route.is_escalation(),
             ..Target::default()
@@ -101,7 +105,7 @@ impl DeliveryReader<'_> {
                 alert,
                 hash,
                 status,
-                received_at: times.received_at,
+                since: times.episode_start(),
                 mute,
                 due_at,
             });

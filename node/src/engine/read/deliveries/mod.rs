@@ -26,7 +26,6 @@ use crate::engine::active::ActiveConfig;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
 use crate::engine::state::ledgers::LedgerView;
-use crate::engine::tables::history::Failing;
 use member::{GroupFacts, Member};
 use state::{ClosedHours, Delivery, DeliveryState, Target};
 
@@ -91,17 +90,26 @@ impl<'a> DeliveryReader<'a> {
             return Vec::new();
         };
         let hours = self.closed_hours(&group.route);
-        let integrations = self.active.integrations(&group.route.receiver).iter();
-        let mut standings = Vec::from_iter(integrations.map(|one| self.standing(&group, one)));
+        let active = Arc::clone(&self.active);
+        let integrations = active.integrations(&group.route.receiver);
+        let read = |one| LedgerView::read(&self.shared.tables, &active, &group.key, one);
+        let views = Vec::from_iter(integrations.iter().map(read));
+        let known = Vec::from_iter(views.iter().map(|view| view.ledger.known().collect()));
+
+        let is_news = |hash: AlertHash| {
+            let lacks = |known: &HashSet<_>| !known.contains(&hash);
+            let mut all = integrations.iter().zip(&known);
+            integrations.is_empty() || all.any(|(one, known)| !one.is_fallback() && lacks(known))
+        };
+        let members = self.members(&group, &alerts, hours.as_ref(), is_news);
+
+        let parts = integrations.iter().zip(views).zip(known);
+        let mut standings = Vec::from_iter(parts.map(|((integration, view), known)| {
+            self.standing(&group, &members, integration, view, known)
+        }));
         if standings.is_empty() {
             standings.push(Standing { target: Arc::new(group.target()), ..Standing::default() });
         }
-
-        let is_news = |hash: AlertHash| {
-            let mut own = standings.iter().filter(|one| one.target.fallback.is_none());
-            own.any(|one| !one.known.contains(&hash))
-        };
-        let members = self.members(&group, &alerts, hours.as_ref(), is_news);
 
         let mut deliveries = Vec::with_capacity(members.len());
         for standing in &standings {
@@ -123,16 +131,27 @@ impl<'a> DeliveryReader<'a> {
         self.hours.entry(route.index).or_insert_with(read).clone()
     }
 
-    fn standing(&self, group: &GroupFacts, integration: &ActiveIntegration) -> Standing {
+    fn standing(
+        &self,
+        group: &GroupFacts,
+        members: &[Member],
+        integration: &ActiveIntegration,
+        LedgerView { ledger, key, .. }: LedgerView,
+        known: HashSet<AlertHash>,
+    ) -> Standing {
         let Shared { tables, cluster, options, .. } = self.shared;
         let addressee = &integration.addressee;
-        let LedgerView { ledger, key, .. } =
-            LedgerView::read(tables, &self.active, &group.key, integration);
 
         // Without an unconfirmed attempt, the group's last request has succeeded.
         let own_failure = ledger.attempt.as_ref().and_then(|_| tables.history.failing(&key));
         let has_own_failure = own_failure.is_some();
-        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.failing);
+        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.into_failure());
+
+        let is_due = |member: &Member| {
+            member.mute.is_none() && (ledger.owes(member.hash) || is_updated(&ledger, member))
+        };
+        let is_owed = ledger.attempt.is_some() && members.iter().any(is_due);
+        let failure = failure.filter(|failure| failure.counts(addressee, is_owed, self.now));
 
         let sender = ledger.pending_attempt().map(|attempt| &*attempt.node);
         let sender = sender.filter(|node| cluster.view().present().any(|one| one.name == *node));
@@ -140,14 +159,14 @@ impl<'a> DeliveryReader<'a> {
         let target = Target {
             integration: integration_name(&addressee.kind, addressee.index),
             fallback: integration.is_fallback().then(|| integration.receiver.clone()),
-            failure: failure.filter(Failing::blames_receiver).map(Arc::new),
+            failure: failure.map(Arc::new),
             repeats_at: ledger.repeat_tick(&integration.policy(&group.route, options)),
             ..group.target()
         };
         Standing {
             target: Arc::new(target),
             sender: sender.map(Arc::from),
-            known: ledger.known().collect(),
+            known,
             ledger,
             has_own_failure,
             group_interval: group.route.group_interval,
@@ -179,18 +198,20 @@ impl Standing {
         let is_known = self.known.contains(&member.hash);
         let due_since = ledger.due_since((!is_known).then_some(member.hash), self.group_interval);
         let notified_at = match &ledger.sent {
-            Some(sent) if is_known => Some(sent.at),
-            _ => ledger.notified_at(member.hash, member.received_at),
+            Some(sent) if is_known && !sent.is_lost => Some(sent.at),
+            _ => ledger.notified_at(member.hash, member.since),
         };
+        let is_lost = ledger.has_lost(member.hash, member.since);
 
         let is_fallback = target.fallback.is_some();
-        if is_fallback && due_since.is_none() && notified_at.is_none() {
+        if is_fallback && due_since.is_none() && notified_at.is_none() && !is_lost {
             return None;
         }
 
         // No flush makes an alert owed to a fallback.
         let awaits_flush = !is_fallback && due_since.is_none() && !is_known;
         let state = match self.state(member, due_since, awaits_flush) {
+            DeliveryState::Delivered if is_lost => DeliveryState::Lost,
             DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved(None),
             DeliveryState::Delivered if self.is_dry_run => DeliveryState::DryRun,
             state => state,
@@ -240,7 +261,7 @@ impl Standing {
         // A retry does not end a failure. But the failure of another group, or of an earlier
         // outage, says nothing about a first request that is under way.
         let failure = self.target.failure.as_ref().filter(|failure| {
-            request.is_none() || (self.has_own_failure && failure.at >= member.received_at)
+            request.is_none() || (self.has_own_failure && failure.at >= member.since)
         });
 
         match (failure, request) {
@@ -255,10 +276,16 @@ impl Standing {
 
     /// The failure of a repeat or a resolution that lists an alert which the receiver has had.
     fn failing_update(&self, member: &Member) -> Option<DeliveryState> {
-        let is_update =
-            !matches!(self.ledger.attempt.as_ref()?.reason, Reason::First | Reason::NewAlerts);
-        let fails = is_update && self.has_own_failure && self.ledger.is_open(member.hash);
+        let fails = self.has_own_failure && is_updated(&self.ledger, member);
 
         self.target.failure.clone().filter(|_| fails).map(DeliveryState::Failing)
     }
+}
+
+/// Whether the unconfirmed attempt is a repeat or a resolution, and the receiver has had the alert.
+fn is_updated(ledger: &Ledger, member: &Member) -> bool {
+    let reason = ledger.attempt.as_ref().map(|attempt| attempt.reason);
+
+    reason.is_some_and(|reason| !matches!(reason, Reason::First | Reason::NewAlerts))
+        && ledger.is_open(member.hash)
 }

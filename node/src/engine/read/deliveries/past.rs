@@ -1,100 +1,184 @@
-//! Notifications that only an alert's timelines still show: the alert has left its group, or a
-//! reload has moved it.
+//! Notifications in groups that an alert has left, because it has ended or a reload has moved it.
+//! The ledger answers while it has the alert's row, and the timeline afterwards.
 
 use std::sync::Arc;
 
+use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_core::history::DRY_RUN;
-use tocsin_core::label::Fingerprint;
-use tocsin_core::timeline::{EventKind, of_fallback};
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::ledger::Ledger;
+use tocsin_core::nflog::integration_name;
+use tocsin_core::resolution;
+use tocsin_core::timeline::{EventKind, LOST_SUFFIX, of_fallback};
 
 use super::DeliveryReader;
 use super::state::{Delivery, DeliveryState, Target};
+use crate::engine::state::ledgers;
 use crate::engine::tables::timeline::AlertTimeline;
 
+/// The key and the receiver of a group.
+type GroupName = (String, Box<str>);
+
+/// What is stored about one alert.
+struct PastAlert {
+    fingerprint: Fingerprint,
+    labels: Labels,
+    timelines: Vec<AlertTimeline>,
+    /// When the alert last began to fire.
+    since: Timestamp,
+    has_ended: bool,
+}
+
 impl DeliveryReader<'_> {
-    /// As [`DeliveryReader::of_alerts`], with what only the timelines show.
+    /// As [`DeliveryReader::of_alerts`], with the groups that the alerts have left.
     pub(in crate::engine) fn with_past(&mut self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
         let table = &self.shared.tables.timelines;
         let keys = table.keys_of(alerts);
         let mut found = self.of_alerts(alerts);
+        // Reading a ledger costs as much as its group is large.
+        let mut ledgers = HashMap::new();
 
         for (alert, deliveries) in alerts.iter().zip(&mut found) {
             let mut timelines = Vec::from_iter(keys[alert].iter().filter_map(|key| table.get(key)));
             timelines.sort_by(|one, other| one.receiver.cmp(&other.receiver));
-            self.add_past(*alert, &timelines, deliveries);
+            let Some(alert) = self.past_alert(*alert, timelines) else { continue };
+
+            self.add_from_ledgers(&alert, &mut ledgers, deliveries);
+            self.add_from_timelines(&alert, deliveries);
+            if alert.has_ended {
+                self.explain_end(&alert, deliveries);
+            }
         }
         found
     }
 
-    /// Adds the notifications since the alert last began to fire, unless `deliveries` has them.
-    fn add_past(
+    /// `None` if the alert has neither a record nor a timeline.
+    fn past_alert(&self, alert: Fingerprint, timelines: Vec<AlertTimeline>) -> Option<PastAlert> {
+        let stored = self.shared.tables.alerts.with(alert, |stored| {
+            let times = stored.times();
+            let has_ended = resolution::has_ended(&times, &self.coverage, self.now);
+            (stored.labels().collect(), times.episode_start(), has_ended)
+        });
+
+        let (labels, since, has_ended) = stored.or_else(|| {
+            let events = timelines.iter().flat_map(|one| one.timeline.events());
+            let starts = events.filter(|event| event.kind == EventKind::Fired);
+            Some((timelines.first()?.labels.clone(), starts.map(|event| event.at).max()?, true))
+        })?;
+        Some(PastAlert { fingerprint: alert, labels, timelines, since, has_ended })
+    }
+
+    fn add_from_ledgers(
         &self,
-        alert: Fingerprint,
-        timelines: &[AlertTimeline],
+        alert: &PastAlert,
+        ledgers: &mut HashMap<GroupName, Vec<Ledger>>,
         deliveries: &mut Vec<Delivery>,
     ) {
-        let since = self.episode_start(alert, timelines, !deliveries.is_empty());
+        if self.shared.options.notify_dry_run {
+            return;
+        }
 
-        for timeline in timelines {
-            // The ledger knows better, because it follows an integration through reloads.
-            let mut targets = deliveries.iter().filter(|one| one.fires).map(|one| &one.target);
-            if targets.any(|one| {
-                one.receiver == timeline.receiver && *one.group_key == *timeline.group_key
-            }) {
+        let hash = alert.labels.hash_xx();
+        for (key, receiver) in self.groups_of(alert) {
+            if deliveries.iter().any(|one| one.target.is_of(&key, &receiver)) {
                 continue;
             }
 
-            let events = timeline.timeline.events().iter().rev();
-            for event in events.filter(|event| Some(event.at) >= since) {
-                if let EventKind::Notified { integration, resolved: false } = &event.kind
-                    && !integration.contains(DRY_RUN)
-                {
-                    add(deliveries, alert, self.past_target(timeline, integration), event.at);
+            let read = || ledgers::of_group(&self.shared.tables, &self.active, &key, &receiver);
+            let ledgers = ledgers.entry((key.clone(), receiver.clone())).or_insert_with(read);
+            for (integration, ledger) in self.active.integrations(&receiver).iter().zip(ledgers) {
+                let Some(at) = ledger.notified_at(hash, alert.since) else { continue };
+
+                let addressee = &integration.addressee;
+                let name = integration_name(&addressee.kind, addressee.index);
+                let target = self.past_target(&key, &receiver, &name);
+                delivery_to(deliveries, alert.fingerprint, target).set_notified(at);
+            }
+        }
+    }
+
+    /// The groups of the alert's timelines. Without a timeline, those of its routes.
+    fn groups_of(&self, alert: &PastAlert) -> Vec<GroupName> {
+        if !alert.timelines.is_empty() {
+            let name = |one: &AlertTimeline| (one.group_key.clone(), one.receiver.clone());
+            return alert.timelines.iter().map(name).collect();
+        }
+
+        let routes = self.active.routes();
+        let matching = routes.matching(&alert.labels).into_iter();
+        let names = matching.filter_map(|index| routes.get(index)).map(|route| {
+            (route.group_key(&route.group_labels(&alert.labels)), route.receiver.clone())
+        });
+        names.collect()
+    }
+
+    fn add_from_timelines(&self, alert: &PastAlert, deliveries: &mut Vec<Delivery>) {
+        for AlertTimeline { group_key, receiver, timeline, .. } in &alert.timelines {
+            // The ledger knows better, because it follows an integration through reloads.
+            if deliveries.iter().any(|one| one.fires && one.target.is_of(group_key, receiver)) {
+                continue;
+            }
+
+            for (name, at) in timeline.confirmations(alert.since) {
+                if name.contains(DRY_RUN) {
+                    continue;
+                }
+
+                let lost_by = name.strip_suffix(LOST_SUFFIX);
+                let target = self.past_target(group_key, receiver, lost_by.unwrap_or(name));
+                let delivery = delivery_to(deliveries, alert.fingerprint, target);
+                if lost_by.is_none() {
+                    delivery.set_notified(at);
+                } else if matches!(delivery.state, DeliveryState::Resolved(_)) {
+                    delivery.state = DeliveryState::Lost;
                 }
             }
         }
+    }
 
-        let has_ended = |one: &&AlertTimeline| {
-            one.timeline.has_ended() && one.timeline.events().last().map(|last| last.at) >= since
+    /// Says why nobody was notified of an ended alert, or that this is not known.
+    fn explain_end(&self, alert: &PastAlert, deliveries: &mut Vec<Delivery>) {
+        let is_telling = |one: &Delivery| {
+            one.notified_at.is_some()
+                || matches!(one.state, DeliveryState::Lost | DeliveryState::DryRun)
+                || self.is_member(one)
         };
-        if deliveries.is_empty() {
-            deliveries.extend(timelines.iter().filter(has_ended).map(|one| Delivery {
+        if deliveries.iter().any(is_telling) {
+            return;
+        }
+
+        // A timeline without the end may also lack the messages.
+        let mut ended_timelines =
+            alert.timelines.iter().filter(|one| one.timeline.has_ended()).peekable();
+        if ended_timelines.peek().is_none() {
+            *deliveries = Vec::from_iter(self.groups_of(alert).iter().map(|(key, receiver)| {
+                let delivery = ended(alert.fingerprint, self.past_target(key, receiver, ""));
+                Delivery { state: DeliveryState::Unknown, ..delivery }
+            }));
+        } else if deliveries.is_empty() {
+            deliveries.extend(ended_timelines.map(|one| Delivery {
                 state: DeliveryState::Resolved(one.timeline.muted_by().cloned().map(Arc::new)),
-                ..ended(alert, self.past_target(one, ""))
+                ..ended(alert.fingerprint, self.past_target(&one.group_key, &one.receiver, ""))
             }));
         }
     }
 
-    /// When the alert last began to fire. A flap that no flush has seen does not count.
-    fn episode_start(
-        &self,
-        alert: Fingerprint,
-        timelines: &[AlertTimeline],
-        is_in_group: bool,
-    ) -> Option<Timestamp> {
-        let last = |is_wanted: fn(&EventKind) -> bool| {
-            let events = timelines.iter().flat_map(|one| one.timeline.events());
-            events.filter(|event| is_wanted(&event.kind)).map(|event| event.at).max()
-        };
-        let fired_at = last(|kind| *kind == EventKind::Fired);
-        let ended_at = last(|kind| matches!(kind, EventKind::Ended(_)));
-
-        // The alert may have fired again since the last flush.
-        let times = self.shared.tables.alerts.with(alert, |alert| alert.times());
-        let received_at = times
-            .filter(|one| one.received_at < one.ends_at && (is_in_group || one.ends_at > self.now))
-            .map(|one| one.received_at);
-        if fired_at <= ended_at && ended_at < received_at { received_at } else { fired_at }
+    /// Whether the alert is still in the delivery's group, whose ledgers then have all its rows.
+    fn is_member(&self, delivery: &Delivery) -> bool {
+        self.shared.dispatch.read(|groups| {
+            let group = delivery.target.group.and_then(|id| groups.get(id));
+            group.is_some_and(|group| group.holds(delivery.alert))
+        })
     }
 
-    fn past_target(&self, timeline: &AlertTimeline, integration: &str) -> Target {
-        let mut integrations = self.active.integrations(&timeline.receiver).iter();
+    fn past_target(&self, group_key: &str, receiver: &str, integration: &str) -> Target {
+        let mut integrations = self.active.integrations(receiver).iter();
         let fallback = integrations.find(|one| one.is_fallback()).map(|one| one.receiver.clone());
 
         Target {
-            group_key: Arc::from(&*timeline.group_key),
-            receiver: timeline.receiver.clone(),
+            group_key: group_key.into(),
+            receiver: receiver.into(),
             integration: integration.to_owned(),
             fallback: of_fallback(integration).map(|_| fallback.unwrap_or_default()),
             ..Target::default()
@@ -102,21 +186,38 @@ impl DeliveryReader<'_> {
     }
 }
 
-fn add(deliveries: &mut Vec<Delivery>, alert: Fingerprint, target: Target, at: Timestamp) {
+impl Target {
+    fn is_of(&self, group_key: &str, receiver: &str) -> bool {
+        *self.group_key == *group_key && *self.receiver == *receiver
+    }
+}
+
+impl Delivery {
+    fn set_notified(&mut self, at: Timestamp) {
+        self.notified_at.get_or_insert(at);
+
+        if matches!(self.state, DeliveryState::Resolved(_)) {
+            self.state = DeliveryState::Delivered;
+        }
+    }
+}
+
+/// Finds or adds the delivery to a target.
+fn delivery_to(
+    deliveries: &mut Vec<Delivery>,
+    alert: Fingerprint,
+    target: Target,
+) -> &mut Delivery {
     let is_same = |one: &Delivery| {
-        (&one.target.group_key, &one.target.receiver, &one.target.integration)
-            == (&target.group_key, &target.receiver, &target.integration)
+        one.target.is_of(&target.group_key, &target.receiver)
+            && one.target.integration == target.integration
     };
+
     let index = deliveries.iter().position(is_same).unwrap_or_else(|| {
         deliveries.push(ended(alert, target));
         deliveries.len() - 1
     });
-
-    let delivery = &mut deliveries[index];
-    delivery.notified_at.get_or_insert(at);
-    if matches!(delivery.state, DeliveryState::Resolved(_)) {
-        delivery.state = DeliveryState::Delivered;
-    }
+    &mut deliveries[index]
 }
 
 fn ended(alert: Fingerprint, target: Target) -> Delivery {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use tocsin_core::group::GroupId;
+use tocsin_core::group::{GroupId, GroupLabels};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, opens_soon};
 use tocsin_core::route::RouteRef;
@@ -35,6 +35,8 @@ pub(crate) struct Target {
     /// `None` if the alert has left the group.
     pub(crate) group: Option<GroupId>,
     pub(crate) group_key: Arc<str>,
+    /// `None` if the alert has left the group.
+    pub(crate) group_labels: Option<GroupLabels>,
     /// The route's receiver.
     pub(crate) receiver: Box<str>,
     /// Such as `slack 2` or `fallback email`; empty for a receiver without integrations.
@@ -42,7 +44,7 @@ pub(crate) struct Target {
     /// The fallback's name, which is empty if the configuration no longer has it.
     pub(crate) fallback: Option<Box<str>>,
     pub(crate) is_escalation: bool,
-    /// The last failure in this group, or else in any group, unless a success has followed.
+    /// The last failure in this group, or else in any group, if it still counts.
     pub(crate) failure: Option<Arc<Failing>>,
     /// When the last message is repeated, if nothing changes.
     pub(crate) repeats_at: Option<Timestamp>,
@@ -64,6 +66,8 @@ pub(crate) enum DeliveryState {
         until: Option<Timestamp>,
     },
     Delivered,
+    /// A redirect has dropped the body of the last message, which is not sent again.
+    Lost,
     /// The node has only built the message.
     DryRun,
     /// The alert has expired, but a resend may have been missed.
@@ -71,6 +75,8 @@ pub(crate) enum DeliveryState {
     Muted(Mute),
     /// The alert has resolved without a confirmed notification, perhaps during that mute.
     Resolved(Option<Arc<MutedBy>>),
+    /// The alert has ended, and neither a ledger nor a timeline says who was notified.
+    Unknown,
     NoIntegration,
 }
 
@@ -107,10 +113,12 @@ impl DeliveryState {
             Self::Sending { .. } => "sending",
             Self::Waiting { .. } => "waiting",
             Self::Delivered => "delivered",
+            Self::Lost => "lost",
             Self::DryRun => "dry_run",
             Self::Held => "held",
             Self::Muted(_) => "muted",
             Self::Resolved(_) => "resolved",
+            Self::Unknown => "unknown",
             Self::NoIntegration => "no_integration",
         }
     }
@@ -119,14 +127,14 @@ impl DeliveryState {
     /// every unmuted firing alert is delivered.
     pub(crate) fn rank(&self) -> u8 {
         match self {
-            Self::Failing(_) => 0,
+            Self::Failing(_) | Self::Lost => 0,
             Self::Queued { .. } => 1,
             Self::Sending { .. } => 2,
             Self::Waiting { .. } => 3,
             Self::Delivered | Self::DryRun => 4,
             Self::Held => 5,
             Self::Muted(_) => 6,
-            Self::Resolved(_) | Self::NoIntegration => 7,
+            Self::Resolved(_) | Self::Unknown | Self::NoIntegration => 7,
         }
     }
 }
