@@ -33,7 +33,8 @@ pub(super) fn finding(loss: &Loss) -> Finding {
             Code::NotificationsLost,
             format!("Notifications to {subject} lose their content in a redirect."),
             format!("The URL of {detail} has moved, and the redirected request has no body."),
-            "Configure the new URL and reload. Often, only http:// must change to https://.",
+            "Configure the new URL and reload. Often, only http:// must change to https://. The \
+             lost alerts are sent again with their group's next repeat or change.",
         ),
         LossKind::Recipient => (
             Code::NotificationsLost,

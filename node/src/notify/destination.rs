@@ -57,14 +57,11 @@ pub(super) fn of(kind: &str, integration: &Node) -> u64 {
     }
     settings.sort();
 
-    let mut digest = Context::new(&SHA256);
-    digest.update(kind.as_bytes());
-    digest.update(settings.join(",").as_bytes());
-    digest.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    hash(kind, settings.join(",").as_bytes())
 }
 
 /// A hash of the destination with the keys that it inherits from `global`, such as
-/// `smtp_smarthost`. This hash is not stored.
+/// `smtp_smarthost`. Failures are stored with this hash.
 pub(super) fn with_inherited(kind: &str, integration: &Node, global: &Global) -> u64 {
     let prefix = format!("{kind}_");
     let is_overridden = |key: &str| match integration.kind() {
@@ -76,7 +73,17 @@ pub(super) fn with_inherited(kind: &str, integration: &Node, global: &Global) ->
         let key = stem(key.strip_prefix(&prefix).unwrap_or(key));
         KEYS.contains(&key) && !is_overridden(key)
     });
-    inherited.fold(of(kind, integration), |sum, (_, hash)| sum.wrapping_add(*hash))
+    let sum = inherited.fold(of(kind, integration), |sum, (_, hash)| sum.wrapping_add(*hash));
+
+    hash(kind, &sum.to_be_bytes())
+}
+
+fn hash(kind: &str, settings: &[u8]) -> u64 {
+    let mut digest = Context::new(&SHA256);
+    digest.update(kind.as_bytes());
+    digest.update(settings);
+
+    digest.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
 fn stem(key: &str) -> &str {

@@ -72,7 +72,9 @@ fn a_server_certificate_may_itself_be_in_the_system_store() {
     let own = Issued::ca("127.0.0.1", |_| {});
     let node = start(&own, &own, "");
     assert_eq!(ask(&node, ""), Ok(()));
-    assert!(ask(&node, "server_name: other").unwrap_err().contains(", not for other: set server_name"));
+    assert!(
+        ask(&node, "server_name: other").unwrap_err().contains(", not for other: set server_name")
+    );
 
     let expired =
         Issued::ca("127.0.0.1", |params| params.not_after = rcgen::date_time_ymd(2001, 1, 1));

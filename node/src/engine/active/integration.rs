@@ -34,7 +34,7 @@ pub(in crate::engine) struct ActiveIntegration {
     pub(in crate::engine) notifier: Arc<Notifier>,
     pub(in crate::engine) addressee: Arc<Addressee>,
     /// See [`Integration::endpoint`].
-    pub(super) endpoint: u64,
+    pub(in crate::engine) endpoint: u64,
     /// Names its request slots. It stays the same when integrations are reordered.
     pub(in crate::engine) lane: u64,
     pub(in crate::engine) queue: Arc<LineQueue>,

@@ -169,6 +169,16 @@ impl ActiveConfig {
         &all[..all.partition_point(|integration| !integration.is_fallback())]
     }
 
+    /// The integration in its own receiver, if it stands in for another receiver as a fallback.
+    pub(in crate::engine) fn regular(
+        &self,
+        fallback: &ActiveIntegration,
+    ) -> Option<&ActiveIntegration> {
+        let mut integrations = self.own_integrations(&fallback.receiver).iter();
+
+        integrations.find(|one| Arc::ptr_eq(&one.notifier, &fallback.notifier))
+    }
+
     pub(in crate::engine) fn all_integrations(&self) -> impl Iterator<Item = &ActiveIntegration> {
         self.receivers.values().flatten()
     }

@@ -219,9 +219,8 @@ fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak
 fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut HashSet<AlertHash>) {
     let Flush { shared, active, batch, .. } = flush;
     let routes = active.routes();
-    let mut integrations = active.own_integrations(&fallback.receiver).iter();
-    let regular = integrations.find(|one| Arc::ptr_eq(&one.notifier, &fallback.notifier));
-    let Some(regular) = regular.filter(|_| routes.leads_to(&fallback.receiver)) else { return };
+    let regular = active.regular(fallback).filter(|_| routes.leads_to(&fallback.receiver));
+    let Some(regular) = regular else { return };
 
     let mut by_group = BTreeMap::<String, Vec<(AlertHash, Timestamp)>>::new();
     shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {

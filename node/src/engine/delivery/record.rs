@@ -217,11 +217,11 @@ impl AttemptTask {
             self.extend_streak(&mut view.ledger, attempt, error);
         }
 
-        let destination = self.integration().addressee.destination;
+        let endpoint = self.integration().endpoint;
         let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
             if let Some(history) = history {
-                shared.tables.history.write_failure(writer, &view.key, history, destination);
+                shared.tables.history.write_failure(writer, &view.key, history, endpoint);
             }
         });
         write.await;

@@ -147,12 +147,18 @@ impl Handle {
         let results = active.integrations(receiver).iter().filter_map(|integration| {
             let addressee = &*integration.addressee;
             let latest = self.history().latest_of(addressee)?;
+            let sent = latest.sent;
 
-            Some(LastResult {
-                integration: integration_name(&addressee.kind, addressee.index),
-                sent: latest.sent,
-                failing: latest.into_failure().filter(|one| one.counts(addressee, false, now)),
-            })
+            // A fallback may get no further message in that role, so its other successes count.
+            let regular = active.regular(integration).map(|one| &*one.addressee);
+            let succeeded_at =
+                regular.and_then(|one| self.history().latest_of(one)?.succeeded_at());
+            let failing = latest.into_failure().filter(|failure| {
+                succeeded_at < Some(failure.at) && failure.counts(integration.endpoint, false, now)
+            });
+
+            let integration = integration_name(&addressee.kind, addressee.index);
+            Some(LastResult { integration, sent, failing })
         });
         results.collect()
     }

@@ -55,7 +55,7 @@ pub struct Failing {
     pub at: Timestamp,
     /// Why that one failed.
     pub why: Box<str>,
-    /// The hash of the destination. Releases up to 1.4.0 store none.
+    /// The hash of the destination, with the keys from `global`. Releases up to 1.4.0 store none.
     pub destination: Option<u64>,
 }
 
@@ -65,9 +65,9 @@ impl Failing {
     ///
     /// A lost sender says nothing about the receiver, and neither does the failure of a destination
     /// that a reload has since replaced.
-    pub(in crate::engine) fn counts(&self, of: &Addressee, is_owed: bool, now: Timestamp) -> bool {
+    pub(in crate::engine) fn counts(&self, endpoint: u64, is_owed: bool, now: Timestamp) -> bool {
         *self.why != *SENDER_LOST
-            && self.destination.is_none_or(|destination| destination == of.destination)
+            && self.destination.is_none_or(|destination| destination == endpoint)
             && (is_owed || time::since(now, self.at) < FAILURE_COUNTS_FOR)
     }
 
@@ -78,6 +78,11 @@ impl Failing {
 }
 
 impl Latest {
+    /// When a notification or a test last arrived.
+    pub(in crate::engine) fn succeeded_at(&self) -> Option<Timestamp> {
+        self.sent.max(self.tested)
+    }
+
     /// The last failure of all, if no success has followed. See [`Failing::counts`].
     pub(in crate::engine) fn into_failure(self) -> Option<Failing> {
         self.failing
@@ -106,7 +111,7 @@ impl Latest {
                 Some(Failing { since, at: *at, why: text.clone(), destination })
             }
         };
-        let sent = self.sent.max(self.tested).unwrap_or(Timestamp::MIN);
+        let sent = self.succeeded_at().unwrap_or(Timestamp::MIN);
         let failing = failing.filter(|failing| sent < failing.at);
         self.failing = failing.map(|failing| Failing { since: failing.since.max(sent), ..failing });
     }

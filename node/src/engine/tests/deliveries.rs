@@ -4,6 +4,7 @@ use tocsin_cluster::Table as _;
 
 use super::outages::acknowledge;
 use super::world::{TestNode, World, epoch, hms, input};
+use crate::engine::ApiVersion;
 use crate::health::wording;
 
 /// `Down/a` is notified at second 30, and its group is then due every five minutes.
@@ -254,4 +255,43 @@ async fn the_failure_of_a_removed_integration_is_not_its_successors() {
 
     node.stop().await;
     assert_eq!(failing(&world.node_on_disk("one").await), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_corrected_global_url_ends_the_failure() {
+    let world = World::new().await;
+    let configure = |path: &str| {
+        world.configure(&format!(
+            "global: {{slack_api_url: URL/{path}}}\nroute: {{receiver: chat}}\n\
+             receivers: [{{name: chat, slack_configs: [channel: ops]}}]"
+        ));
+    };
+
+    configure("revoked");
+    let node = world.node().await;
+    world.sink.answer([404]);
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.silence("Down", hms(1, 0, 0)).await;
+    assert!(node.handle.last_results("chat")[0].failing.is_some());
+
+    configure("good");
+    node.handle.reload().await.unwrap();
+    assert!(node.handle.last_results("chat")[0].failing.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resolution_that_is_posted_again_hours_later_keeps_the_notification() {
+    let (world, node) = notified().await;
+    node.resolve(&["Down/a"]).await;
+    world.run(&[&node], hms(4, 0, 0)).await;
+
+    let mut resolution = input("Down/a", epoch());
+    resolution.starts_at = None;
+    resolution.ends_at = Some(node.handle.now());
+    node.handle.post_alerts(ApiVersion::V2, vec![resolution]).await;
+
+    check(&node, "Down/a", "hook was notified 4 h");
+    world.run(&[&node], hms(0, 10, 0)).await;
+    check(&node, "Down/a", "hook was notified 4 h");
 }

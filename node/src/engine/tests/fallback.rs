@@ -236,3 +236,40 @@ receivers:
     world.run(&[&node], hms(0, 0, 6)).await;
     assert_eq!(world.heard().len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_delivery_by_its_own_route_ends_the_failure_of_a_fallback() {
+    let (world, node) =
+        start("{matchers: [alertname=Own], receiver: backup},", &["*=backup"]).await;
+    let is_failing = || {
+        let results = node.handle.last_results("team");
+        results.iter().any(|one| one.integration == "fallback webhook" && one.failing.is_some())
+    };
+
+    world.sink.answer_by_text("Down", 401);
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.silence("Down", hms(1, 0, 0)).await;
+    assert!(is_failing());
+
+    node.fire(&["Own/a"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    assert!(!is_failing());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fallback_that_refused_a_resolution_lacks_nothing_once_the_alert_fires_again() {
+    let (world, node) = start("", &["team=backup"]).await;
+    let failing = || node.handle.backlog().undelivered.into_keys().collect::<Vec<_>>();
+    world.run(&[&node], hms(0, 1, 0)).await;
+    world.sink.answer_by_text(TEAM, 200);
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    world.sink.answer_by_text(r#""receiver":"backup""#, 400);
+    node.resolve(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    assert_eq!(failing(), [("team".to_owned(), "fallback webhook".to_owned())]);
+
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 2, 0)).await;
+    assert_eq!(failing(), []);
+}

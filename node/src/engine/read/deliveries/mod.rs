@@ -145,13 +145,17 @@ impl<'a> DeliveryReader<'a> {
         // Without an unconfirmed attempt, the group's last request has succeeded.
         let own_failure = ledger.attempt.as_ref().and_then(|_| tables.history.failing(&key));
         let has_own_failure = own_failure.is_some();
-        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.into_failure());
 
-        let is_due = |member: &Member| {
-            member.mute.is_none() && (ledger.owes(member.hash) || is_updated(&ledger, member))
+        let is_due = |member: &&Member| {
+            let is_updated = is_updated(&ledger, member, integration.is_fallback());
+            member.mute.is_none() && (ledger.owes(member.hash) || is_updated)
         };
-        let is_owed = ledger.attempt.is_some() && members.iter().any(is_due);
-        let failure = failure.filter(|failure| failure.counts(addressee, is_owed, self.now));
+        let is_owed = own_failure.as_ref().is_some_and(|failure| {
+            members.iter().filter(is_due).any(|member| member.since <= failure.at)
+        });
+
+        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.into_failure());
+        let failure = failure.filter(|one| one.counts(integration.endpoint, is_owed, self.now));
 
         let sender = ledger.pending_attempt().map(|attempt| &*attempt.node);
         let sender = sender.filter(|node| cluster.view().present().any(|one| one.name == *node));
@@ -276,16 +280,19 @@ impl Standing {
 
     /// The failure of a repeat or a resolution that lists an alert which the receiver has had.
     fn failing_update(&self, member: &Member) -> Option<DeliveryState> {
-        let fails = self.has_own_failure && is_updated(&self.ledger, member);
+        let is_fallback = self.target.fallback.is_some();
+        let fails = self.has_own_failure && is_updated(&self.ledger, member, is_fallback);
 
         self.target.failure.clone().filter(|_| fails).map(DeliveryState::Failing)
     }
 }
 
 /// Whether the unconfirmed attempt is a repeat or a resolution, and the receiver has had the alert.
-fn is_updated(ledger: &Ledger, member: &Member) -> bool {
+/// A fallback lacks nothing about a firing alert that it has had, and may get no further attempt.
+fn is_updated(ledger: &Ledger, member: &Member, is_fallback: bool) -> bool {
     let reason = ledger.attempt.as_ref().map(|attempt| attempt.reason);
 
     reason.is_some_and(|reason| !matches!(reason, Reason::First | Reason::NewAlerts))
         && ledger.is_open(member.hash)
+        && !(is_fallback && member.status == Status::Firing)
 }

@@ -55,17 +55,21 @@ impl DeliveryReader<'_> {
 
     /// `None` if the alert has neither a record nor a timeline.
     fn past_alert(&self, alert: Fingerprint, timelines: Vec<AlertTimeline>) -> Option<PastAlert> {
+        let events = timelines.iter().flat_map(|one| one.timeline.events());
+        let starts = events.filter(|event| event.kind == EventKind::Fired);
+        let last_start = starts.map(|event| event.at).max();
+
         let stored = self.shared.tables.alerts.with(alert, |stored| {
             let times = stored.times();
             let has_ended = resolution::has_ended(&times, &self.coverage, self.now);
-            (stored.labels().collect(), times.episode_start(), has_ended)
+
+            // A resolution that a script posts again, without a start, begins no episode.
+            let since = last_start.filter(|_| times.starts_at >= times.ends_at);
+            (stored.labels().collect(), since.unwrap_or(times.episode_start()), has_ended)
         });
 
-        let (labels, since, has_ended) = stored.or_else(|| {
-            let events = timelines.iter().flat_map(|one| one.timeline.events());
-            let starts = events.filter(|event| event.kind == EventKind::Fired);
-            Some((timelines.first()?.labels.clone(), starts.map(|event| event.at).max()?, true))
-        })?;
+        let (labels, since, has_ended) =
+            stored.or_else(|| Some((timelines.first()?.labels.clone(), last_start?, true)))?;
         Some(PastAlert { fingerprint: alert, labels, timelines, since, has_ended })
     }
 
