@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::time;
-use crate::timeline::Timeline;
 
 /// The sum of a group's key in the notification log and its receiver. Stored in the keys of timelines.
 #[must_use]
@@ -34,11 +33,11 @@ pub struct MessageId {
 }
 
 impl MessageId {
-    /// Whether the message listed an alert of its group that fires and was received at that time. `timeline` is what happened to it in the group.
+    /// Whether the message listed a firing alert of its group, given when the alert was received
+    /// and notified.
     #[must_use]
-    pub fn lists(&self, received_at: Timestamp, timeline: Option<&Timeline>) -> bool {
-        // An alert that went out and came back between two flushes has been received later, but is the same to the receiver.
-        let notified_at = timeline.and_then(Timeline::notified_at);
+    pub fn lists(&self, received_at: Timestamp, notified_at: Option<Timestamp>) -> bool {
+        // An alert that flapped between two flushes was received later, but the receiver saw no gap.
         received_at.as_millisecond() <= self.at.as_millisecond()
             || notified_at.is_some_and(|at| at <= time::add(self.at, TOLERANCE))
     }
@@ -70,7 +69,6 @@ impl FromStr for MessageId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::timeline::{Event, EventKind};
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
@@ -96,18 +94,10 @@ mod tests {
     #[test]
     fn what_is_received_or_notified_later_is_another_messages() {
         let id = MessageId { group: 1, at: at(100) };
-        let notified = |second| {
-            let told = EventKind::Notified { integration: "slack".into(), resolved: false };
-            let events = [(50, EventKind::Fired), (second, told)];
-            Timeline::new(
-                events.map(|(second, kind)| Event { at: at(second), kind }).into(),
-                0,
-                Default::default(),
-            )
-        };
+
         assert!(id.lists(at(100), None) && !id.lists(at(101), None));
         // It was received anew since the message.
-        assert!(id.lists(at(200), Some(&notified(100))));
-        assert!(!id.lists(at(200), Some(&notified(300))));
+        assert!(id.lists(at(200), Some(at(100))));
+        assert!(!id.lists(at(200), Some(at(300))));
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use tocsin_testkit::{Reply, Server};
 
 use super::ui::start_with;
 use crate::cluster::on_call::amtool;
@@ -332,4 +333,55 @@ fn the_preview_renders_real_alerts_without_secrets_and_sends_nothing() {
         assert!(is_good == works && !printed.contains("receiver hook"), "{printed}");
     }
     assert_eq!(sink.count(), 0);
+}
+
+#[test]
+fn the_link_of_a_message_finds_its_alerts_without_timelines() {
+    let chat = Server::start([Reply::text(200, "ok")]);
+    let config = json!({
+        "route": {
+            "receiver": "chat",
+            "group_by": ["alertname"],
+            "group_wait": "0s",
+            "group_interval": "1h",
+            "routes": [{"matchers": ["job=filler"], "receiver": "nobody"}],
+        },
+        "receivers": [
+            {"name": "nobody"},
+            {"name": "chat", "slack_configs": [{"api_url": chat.url("/")}]},
+        ],
+    });
+    let flags =
+        ["--memory.limit=64MiB", "--notify.style=readable", "--web.external-url=http://alerts"];
+    let node = start_with(&config.to_string(), &flags, "/-/ready");
+
+    let mut pods = 0..;
+    eventually("the history is full", SOON, || {
+        let filler = |pod: usize| {
+            let name = format!("Filler{}", pod / 20);
+            json!({"labels": {"alertname": name, "job": "filler", "pod": format!("{pod:02000}")}})
+        };
+        node.post("/api/v2/alerts", &pods.by_ref().take(200).map(filler).collect());
+
+        node.get("/api/v2/status/health").contains("history_full").then_some(())
+    });
+
+    post(&node, &["Down/flapping", "Down/silenced"], 600);
+    let link = eventually("a message", SOON, || {
+        let text = chat.seen_since(0).first()?.json().to_string();
+        let id = text.split_once("/ack/")?.1;
+        let end = id.find(|one: char| !one.is_ascii_hexdigit() && one != '-')?;
+        Some(format!("/ack/{}", &id[..end]))
+    });
+
+    post(&node, &["Down/flapping"], -1);
+    post(&node, &["Down/flapping"], 600);
+    let (code, output) = node.amtool("silence add instance=silenced --author=ann --comment=work");
+    assert_eq!(code, Some(0), "{output}");
+
+    let page = wait_for_page(&node, &link, "silenced");
+    assert!(page.contains("flapping") && !page.contains("joined the group"), "{page}");
+
+    assert_eq!(submit(&node, &link, "take=all&creator=ann&duration=1h").status, 303);
+    assert!(rows(&get(&node, PATH), "createdBy").contains(&"flapping ann".to_owned()));
 }

@@ -234,6 +234,9 @@ impl<'a> AcknowledgePage<'a> {
             "These alerts have resolved"
         } else if all_are("expired") {
             "These alerts have expired"
+        } else if rows.is_empty() && self.joined.is_some() {
+            // Only the history knows the alerts of a message that a reload has regrouped.
+            "These alerts no longer fire, or are in another group"
         } else {
             "These alerts no longer fire"
         }

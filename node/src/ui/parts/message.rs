@@ -1,9 +1,10 @@
 //! Finds the alerts that a message was about.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
+use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
-use tocsin_core::message_id::MessageId;
+use tocsin_core::message_id::{MessageId, group_sum};
 
 use crate::app::App;
 use crate::engine::{FoundOutages, GroupQuery};
@@ -27,22 +28,38 @@ pub(crate) fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
     let known = Vec::from_iter(members.iter().copied().chain(former).copied());
     let acknowledgements = engine.acknowledgements();
 
+    let unrecorded = known.iter().filter(|alert| !timelines.contains_key(*alert));
+    let mut notified = notified_by_ledgers(app, message, &Vec::from_iter(unrecorded.copied()));
+    notified.extend(timelines.iter().filter_map(|(alert, one)| Some((*alert, one.notified_at()?))));
+
     let mut found = MessageAlerts::default();
     engine.each_alert(&known, |view| {
         let alert = view.alert.fingerprint();
-        let timeline = timelines.get(&alert);
+        let notified_at = notified.get(&alert).copied();
         let is_muted = view.inhibited_by.is_some()
             || !view.silenced_by.iter().all(|id| acknowledgements.contains_key(id));
         // What was muted then, and is still, was in no message.
-        let is_known =
-            !is_muted || timeline.is_some_and(|timeline| timeline.notified_at().is_some());
-        if is_known && message.lists(view.alert.times().received_at, timeline) {
+        let is_known = !is_muted || notified_at.is_some();
+        if is_known && message.lists(view.alert.times().received_at, notified_at) {
             found.listed.push(alert);
         } else if !view.is_suppressed() && members.contains(&alert) {
             found.joined.push(alert);
         }
     });
     found
+}
+
+/// When these alerts were notified in the message's group. A full history has no timeline for them.
+fn notified_by_ledgers(
+    app: &App,
+    message: &MessageId,
+    alerts: &[Fingerprint],
+) -> HashMap<Fingerprint, Timestamp> {
+    let deliveries = app.engine.current_deliveries(alerts).into_iter().flatten();
+    let of_group = deliveries
+        .filter(|one| group_sum(&one.target.group_key, &one.target.receiver) == message.group);
+
+    of_group.filter_map(|one| Some((one.alert, one.notified_at?))).collect()
 }
 
 /// The firing alerts of a message, or else its resolved alerts.
