@@ -37,7 +37,7 @@ impl MessageId {
     /// and notified.
     #[must_use]
     pub fn lists(&self, received_at: Timestamp, notified_at: Option<Timestamp>) -> bool {
-        // An alert that flapped between two flushes was received later, but the receiver saw no gap.
+        // An alert that flapped between two flushes was received later, unseen by the receiver.
         received_at.as_millisecond() <= self.at.as_millisecond()
             || notified_at.is_some_and(|at| at <= time::add(self.at, TOLERANCE))
     }

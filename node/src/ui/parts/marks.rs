@@ -38,15 +38,18 @@ pub(crate) struct Mark {
 }
 
 /// One mark for each receiver of these deliveries, which may belong to any groups. An escalation
-/// gets a mark once it is due.
+/// gets a mark once it is due, or if the alerts have no other receiver.
 pub(crate) fn of_alerts(engine: &Handle, deliveries: impl Iterator<Item = Delivery>) -> Vec<Mark> {
     let is_pending_escalation = |one: &Delivery| {
         let is_reached = one.due_since.is_some() || one.notified_at.is_some();
         one.target.is_escalation && !is_reached && !matches!(one.state, DeliveryState::Lost)
     };
 
+    let (pending, others): (Vec<_>, Vec<_>) = deliveries.partition(is_pending_escalation);
+    let marked = if others.is_empty() { pending } else { others };
+
     let mut receivers = Vec::<Vec<Delivery>>::new();
-    for delivery in deliveries.filter(|one| !is_pending_escalation(one)) {
+    for delivery in marked {
         match receivers.iter_mut().find(|all| all[0].target.receiver == delivery.target.receiver) {
             Some(all) => all.push(delivery),
             None => receivers.push(vec![delivery]),
