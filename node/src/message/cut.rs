@@ -1,6 +1,7 @@
 //! Cuts texts to a service's limit. It knows no service.
 
 use std::collections::BTreeSet;
+use std::iter::zip;
 
 use tocsin_service::terminal;
 
@@ -73,6 +74,20 @@ impl TextLimit {
         [start, self.prefix("…"), &end].concat()
     }
 
+    /// As [`TextLimit::cut_middle`]. If another of the `texts` would then look the same, the cut
+    /// keeps the place where the two differ.
+    fn cut_apart(self, text: &str, texts: &[&str]) -> String {
+        const CONTEXT_CHARS: usize = 12;
+
+        let cut = self.cut_middle(text);
+        let alike = texts.iter().filter(|other| **other != text && self.cut_middle(other) == cut);
+        let common = alike.map(|other| zip(text.chars(), other.chars()).position(|(a, b)| a != b));
+        let Some(common) = common.flatten().min() else { return cut };
+
+        let rest = String::from_iter(text.chars().skip(common.saturating_sub(CONTEXT_CHARS)));
+        self.cut(&format!("…{rest}"), "")
+    }
+
     /// Cuts the longest texts until all of them together fit. Returns whether any was cut.
     pub(crate) fn share<'a>(self, texts: impl Iterator<Item = &'a mut String>) -> bool {
         self.share_by(texts, |limit, text| limit.cut(text, ""))
@@ -127,7 +142,10 @@ pub(crate) fn short_lines(text: &str, max_chars: usize) -> String {
 /// The first few of some short texts, such as `a, b and 7 more`.
 pub(crate) fn listed<'a>(texts: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
     let more = texts.len().saturating_sub(max);
-    let list = Vec::from_iter(texts.take(max).map(|text| short_line(text, 50))).join(", ");
+    let texts = Vec::from_iter(texts.take(max));
+
+    let cut = |text: &&str| one_line(&TextLimit::chars(50).cut_apart(text, &texts));
+    let list = Vec::from_iter(texts.iter().map(cut)).join(", ");
     if more == 0 { list } else { format!("{list} and {more} more") }
 }
 
@@ -161,6 +179,18 @@ mod tests {
         assert!(!TextLimit::chars(16).share(texts.iter_mut()));
         assert!(TextLimit::chars(11).share(texts.iter_mut()));
         assert_eq!(texts, ["abcd…", "a", "abcd…"]);
+    }
+
+    #[test]
+    fn listed_texts_differ_after_the_cut() {
+        let long = "x".repeat(40);
+
+        for (before, after) in [("", &*long), (&long, &long), (&long, "")] {
+            let texts =
+                ["prod", "test"].map(|stage| format!("{before}{before}{stage}{after}{after}"));
+            let list = listed(texts.iter().map(String::as_str), 2);
+            assert!(list.contains("prod") && list.contains("test") && list.len() < 120, "{list}");
+        }
     }
 
     #[test]

@@ -103,7 +103,7 @@ fn candidates<'a>(
     (labels, guesses.first().copied())
 }
 
-pub(super) fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
+fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
     let is_in_head = matches!(name, "alertname" | "severity");
     !is_in_head && (!MONITORING.contains(&name) || relevance.is_quoted(name))
 }

@@ -28,6 +28,8 @@ pub struct Situation {
     pub muted: usize,
     /// For a follow-up: the fingerprints of the firing alerts that are new to the receiver.
     pub added: BTreeSet<String>,
+    /// The fingerprints of the alerts that have ended without a resolution from their source.
+    pub expired: BTreeSet<String>,
 }
 
 impl Situation {
@@ -111,6 +113,22 @@ impl Data {
             notices.push(Notice::new(still_firing(*muted, "silenced or inhibited")));
         }
         notices
+    }
+
+    /// Only for readable texts. The notice claims no failure, because scripts recover by expiry.
+    pub(super) fn expiry_notice(&self) -> Option<Notice> {
+        let resolved = self.with_status(AlertStatus::Resolved);
+        let expired = resolved.filter(|one| self.situation.expired.contains(&one.fingerprint));
+
+        let text = match (expired.count(), self.alerts.len()) {
+            (0, _) => return None,
+            (1, 1) => "ended because its source stopped sending it".to_owned(),
+            (1, all) => format!("1 of {all} ended because its source stopped sending it"),
+            (count, all) => {
+                format!("{count} of {all} ended because their source stopped sending them")
+            }
+        };
+        Some(Notice::new(text))
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a readable message says is wrong: the texts of its alerts, at any length.
 
 use super::cut::{distinct, is_blank, one_line, short_line, short_lines};
+use super::names::Names;
 use super::{Alert, Kv, differences, is_internal, is_web};
 
 /// Up to this many alerts get a line each. More are summarised by label.
@@ -9,9 +10,10 @@ const LINES_MAX: usize = 10;
 const TEXTS_MAX: usize = 3;
 /// The texts of a message share this length, but the text of a line gets at least the second.
 const TEXTS_MAX_CHARS: usize = 600;
-const LINE_TEXT_CHARS: usize = 200;
+const LINE_TEXT_CHARS: usize = 300;
 /// A cut drops lines rather than make texts shorter than this.
 const TEXT_MIN_CHARS: usize = 60;
+const PAST: &str = "While firing:";
 
 /// The annotations that say what is wrong, in detail and in short. The first one that is set
 /// counts. In `Error`, Grafana says why a rule's query has failed.
@@ -40,10 +42,10 @@ pub(super) struct AlertLine {
 
 impl Problems {
     /// `alerts` are the most severe first, and `shared` are the labels that all of them have.
-    pub(super) fn new(alerts: &[&Alert], shared: &Kv) -> Self {
+    pub(super) fn new<'a>(alerts: &[&'a Alert], shared: &Kv, names: &mut Names<'a>) -> Self {
         match alerts.len() {
             0 | 1 => Self { texts: first_texts(alerts), ..Self::default() },
-            2..=LINES_MAX => Self::line_by_line(alerts, shared),
+            2..=LINES_MAX => Self::line_by_line(alerts, names),
             _ => Self {
                 texts: first_texts(alerts),
                 by_label: differences::by_label(alerts, shared),
@@ -52,14 +54,14 @@ impl Problems {
         }
     }
 
-    fn line_by_line(alerts: &[&Alert], shared: &Kv) -> Self {
+    fn line_by_line<'a>(alerts: &[&'a Alert], names: &mut Names<'a>) -> Self {
         let texts = Vec::from_iter(alerts.iter().map(|alert| description(alert)));
         let is_shared = texts.iter().all(|text| *text == texts[0]);
         let max_chars = LINE_TEXT_CHARS.max(TEXTS_MAX_CHARS / alerts.len());
 
         let mut lines = Vec::<AlertLine>::new();
         for (alert, text) in alerts.iter().zip(&texts) {
-            let name = differences::name(alert, alerts, shared, text.is_some() && !is_shared);
+            let name = names.of(alert);
             let earlier = &texts[..lines.len()];
             let first_use = earlier.iter().position(|other| other == text);
 
@@ -74,6 +76,15 @@ impl Problems {
 
         let texts = if is_shared { first_texts(alerts) } else { Vec::new() };
         Self { texts, lines, ..Self::default() }
+    }
+
+    /// Marks the texts as past. A source sends an alert's end with the texts of its last firing.
+    pub(super) fn mark_as_past(&mut self) {
+        match self.texts.first_mut() {
+            Some(first) => *first = as_past(first),
+            None if self.lines.iter().all(|line| line.text.is_empty()) => {}
+            None => self.texts.push(PAST.to_owned()),
+        }
     }
 
     /// The next step of a cut: the longest texts lose a tenth, or else the last line goes. `None`
@@ -105,6 +116,10 @@ impl AlertLine {
             text => format!("{}: {text}", self.name),
         }
     }
+}
+
+pub(super) fn as_past(text: &str) -> String {
+    format!("{PAST} {text}")
 }
 
 /// What is wrong, for services that show one line.

@@ -8,11 +8,12 @@ use jiff::tz::TimeZone;
 use tocsin_core::time;
 
 use super::cut::{TextLimit, short_line};
-use super::differences::{in_order, news, relevance, resolved, shared_labels};
+use super::differences::{in_order, relevance, shared_labels};
 use super::links::Links;
+use super::names::Names;
 use super::naming::is_about_monitoring;
 use super::notice::notice_line;
-use super::problems::{AlertLine, Problems, description, gist};
+use super::problems::{AlertLine, Problems, as_past, description, gist};
 use super::title::Title;
 use super::{Alert, Data, Kv, Markup, is_mild};
 
@@ -38,6 +39,8 @@ pub(crate) struct Readable {
     labels: String,
     brief_labels: String,
     notice: String,
+    /// The notices that [`Readable::title`] lacks.
+    notice_beside_title: String,
 }
 
 #[derive(Template)]
@@ -49,13 +52,28 @@ struct EmailPage<'a> {
 impl Readable {
     pub(crate) fn new(data: &Data, now: Timestamp, zone: &TimeZone) -> Self {
         // A firing message is about its firing alerts.
-        let (alerts, others): (Vec<_>, Vec<_>) =
-            in_order(data.alerts.iter()).partition(|alert| alert.status == data.status);
+        let all = Vec::from_iter(in_order(data.alerts.iter()));
+        let (alerts, others): (Vec<&Alert>, Vec<&Alert>) =
+            all.iter().partition(|alert| alert.status == data.status);
         let shared = shared_labels(&alerts);
 
         let title_parts = Title::new(data, &alerts, &shared);
         let title = title_parts.within(TextLimit::chars(TITLE_MAX_CHARS));
         let in_title = title_parts.labels_in(&title);
+
+        let mut names = Names::new(&all);
+        let mut problems = Problems::new(&alerts, &shared, &mut names);
+        let mut gist = gist(&alerts);
+        if !data.is_live() {
+            problems.mark_as_past();
+            gist = gist.as_deref().map(as_past);
+        }
+
+        let mut added = alerts.clone();
+        added.retain(|alert| data.situation.added.contains(&alert.fingerprint));
+
+        let notices = || data.notices().into_iter().chain(data.expiry_notice());
+        let notice_beside_title = notice_line(notices().filter(|one| !title.contains(&one.mark)));
 
         Self {
             labels: label_line(shared.iter()),
@@ -64,13 +82,14 @@ impl Readable {
             title_parts,
             is_live: data.is_live(),
             is_mild: is_mild(&data.alerts),
-            news: news(data, &alerts, &shared),
-            gist: gist(&alerts),
-            problems: Problems::new(&alerts, &shared),
+            news: names.list(&added).map(|list| format!("New: {list}")),
+            gist,
+            problems,
             period: period(data, &alerts, now, zone),
-            resolved: resolved(&others, &shared),
+            resolved: names.list(&others).map(|list| format!("{} resolved: {list}", others.len())),
             links: Links::new(data, &alerts),
-            notice: notice_line(data.notices()),
+            notice: notice_line(notices()),
+            notice_beside_title,
         }
     }
 
@@ -93,6 +112,11 @@ impl Readable {
     pub(crate) fn line(&self) -> String {
         let parts = [Some(&self.title), self.news.as_ref(), self.gist.as_ref()];
         Vec::from_iter(parts.into_iter().flatten().map(String::as_str)).join(" | ")
+    }
+
+    /// The notices and the body. Slack folds a text after five lines, so the notices come first.
+    pub(crate) fn main_text(&self, markup: Markup) -> String {
+        joined([markup.text(&self.notice_beside_title), self.body(markup)], markup)
     }
 
     pub(crate) fn body(&self, markup: Markup) -> String {
@@ -277,7 +301,7 @@ mod tests {
 
         data.situation = Situation { added, ..Situation::default() }.into();
         let message = read(&data);
-        let news = "New: Lag (pg-6), Lag (pg-5), Lag (pg-4) and 2 more";
+        let news = "New: Lag, pg-6, warning; Lag, pg-5, warning; Lag, pg-4, warning and 2 more";
 
         assert!(message.title.starts_with("[CRITICAL] NodeFilesystem"), "{}", message.title);
         for text in [message.body(Markup::default()), message.line(), message.page()] {
@@ -445,6 +469,56 @@ mod tests {
             &[("host=db prometheus=p1", "Slow"), ("host=db", "Gone")],
             &["- prometheus=p1: Slow", "- no further labels: Gone"],
         );
+    }
+
+    fn ended(alert: Alert) -> Alert {
+        alert.into_resolved("2026-03-02T03:24:00Z".parse().unwrap())
+    }
+
+    #[test]
+    fn a_resolved_alert_is_told_from_those_that_still_fire() {
+        let disk = |labels: &str| alert(labels, &format!("The disk with {labels} is full."));
+        let alerts = [
+            ended(disk("instance=db-1 mountpoint=/var")),
+            disk("instance=db-1 mountpoint=/data"),
+            disk("instance=db-2 mountpoint=/data"),
+        ];
+
+        let body = message_of(alerts).body(Markup::default());
+        assert!(body.starts_with("- db-1, /data: "), "{body}");
+        assert!(body.contains("\n1 resolved: db-1, /var\n"), "{body}");
+    }
+
+    #[test]
+    fn a_resolved_message_marks_its_texts_as_past() {
+        let body = |texts: [&str; 2]| {
+            let alerts = [alert("host=x", texts[0]), alert("host=y", texts[1])];
+            message_of(alerts.map(ended)).body(Markup::default())
+        };
+
+        assert!(body(["Full", "Full"]).starts_with("While firing: Full\n- x\n"));
+        assert!(body(["Full", "Slow"]).starts_with("While firing:\n- x: Full\n"));
+        assert!(body(["", ""]).starts_with("- x\n"));
+
+        let line = message_of([ended(alert("host=x", "Full"))]).line();
+        assert_eq!(line, "[RESOLVED]: x | While firing: Full");
+    }
+
+    #[test]
+    fn a_notice_counts_the_alerts_that_have_expired() {
+        let notice = |hosts: usize, expired: usize| {
+            let alerts = Vec::from_iter((0..hosts).map(|host| disk(host, true)));
+            let expired = alerts[..expired].iter().map(|one| one.fingerprint.clone()).collect();
+
+            let mut data = Data::new(&Group::default(), alerts, "");
+            data.situation = Situation { expired, ..Situation::default() }.into();
+            read(&data).notice
+        };
+
+        assert_eq!(notice(3, 0), "");
+        assert_eq!(notice(1, 1), "ended because its source stopped sending it");
+        assert_eq!(notice(3, 1), "1 of 3 ended because its source stopped sending it");
+        assert_eq!(notice(3, 2), "2 of 3 ended because their source stopped sending them");
     }
 
     #[test]

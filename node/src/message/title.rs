@@ -3,12 +3,13 @@
 use super::cut::{TextLimit, distinct, listed, short_line};
 use super::differences::{in_order, relevance, shared_labels};
 use super::naming::{ENVIRONMENTS, NamingLabel, naming};
-use super::{Alert, Data, Kv};
+use super::{Alert, Data, Kv, is_internal};
 
 /// Values that a title lists of an environment label in which its alerts differ.
 const ENVIRONMENTS_MAX: usize = 6;
 /// Up to this many alerts are named one by one in [`alert_names`].
 const NAMED_MAX: usize = 3;
+const GROUP_LABELS_MAX_CHARS: usize = 200;
 
 /// Such as `[CRITICAL] DiskFull (3 alerts): /var, prod`.
 #[derive(Default)]
@@ -48,18 +49,63 @@ pub(crate) fn alert_names<'a>(
     distinct(names.iter().map(String::as_str)).join("; ")
 }
 
+/// The subject of a mail in a thread, such as `[CRITICAL, 3 alerts, prod] DiskFull`. Gmail starts
+/// a new thread if anything but the leading tag changes, so only the group's labels follow the tag.
+pub(crate) fn thread_title(data: &Data) -> String {
+    let alerts = Vec::from_iter(in_order(data.with_status(data.status)));
+    let group_labels = &data.group_labels;
+
+    let mut tag = vec![state(data, &alerts)];
+    tag.extend((!group_labels.has("alertname")).then(|| values_of(&alerts, "alertname", 2)));
+    tag.extend((alerts.len() > 1).then(|| format!("{} alerts", alerts.len())));
+    tag.extend(environments(&alerts, group_labels));
+    tag.push(data.catch_up_mark().trim_matches([' ', '[', ']']).to_owned());
+
+    let tag = distinct(tag.iter().map(String::as_str)).join(", ");
+    let tag = tag.replace('[', "(").replace(']', ")");
+
+    let labels = group_labels.sorted_pairs().filter(|(name, _)| !is_internal(name));
+    let values = distinct(labels.map(|(_, value)| value)).join(", ");
+    format!("[{tag}] {}", short_line(&values, GROUP_LABELS_MAX_CHARS)).trim_end().to_owned()
+}
+
+/// `alerts` are the most severe first.
+fn top_severity(alerts: &[&Alert]) -> String {
+    short_line(alerts.first().map_or("", |alert| alert.labels.get("severity")), 12)
+}
+
+fn state(data: &Data, alerts: &[&Alert]) -> String {
+    match top_severity(alerts) {
+        _ if !data.fires() => "RESOLVED".to_owned(),
+        severity if severity.is_empty() => "FIRING".to_owned(),
+        severity => severity.to_uppercase(),
+    }
+}
+
+fn values_of(alerts: &[&Alert], name: &str, max: usize) -> String {
+    listed(distinct(alerts.iter().map(|alert| alert.labels.get(name))).into_iter(), max)
+}
+
+/// A list of values for each environment label that is not among the `shown` labels.
+fn environments(alerts: &[&Alert], shown: &Kv) -> Vec<String> {
+    let list = |name| {
+        let values = values_of(alerts, name, ENVIRONMENTS_MAX);
+
+        // Production may be the one environment that has no label.
+        let are_all_named = alerts.iter().all(|alert| alert.labels.has(name));
+        (!values.is_empty()).then(|| values + if are_all_named { "" } else { ", other" })
+    };
+
+    ENVIRONMENTS.into_iter().filter(|name| !shown.has(name)).filter_map(list).collect()
+}
+
 impl Title {
     /// `alerts` are the most severe first, and `shared` are the labels that all of them have.
     pub(super) fn new(data: &Data, alerts: &[&Alert], shared: &Kv) -> Self {
-        let severity = alerts.first().map_or("", |alert| alert.labels.get("severity"));
-        let severity = short_line(severity, 12);
+        let severity = top_severity(alerts);
 
         let mut title = Self {
-            state: match (data.fires(), severity.is_empty()) {
-                (true, false) => format!("[{}] ", severity.to_uppercase()),
-                (true, true) => "[FIRING] ".to_owned(),
-                (false, _) => "[RESOLVED] ".to_owned(),
-            },
+            state: format!("[{}] ", state(data, alerts)),
             count: match alerts.len() {
                 0 | 1 => String::new(),
                 count => format!(" ({count} alerts)"),
@@ -82,11 +128,7 @@ impl Title {
     /// Adds the names of the alerts, the shared labels that name them, and their environments.
     fn name(&mut self, alerts: &[&Alert], shared: &Kv, group_labels: &Kv) {
         let Some(first) = alerts.first() else { return };
-        let values_of = |name, max| {
-            listed(distinct(alerts.iter().map(|alert| alert.labels.get(name))).into_iter(), max)
-        };
-
-        self.names = values_of("alertname", 2);
+        self.names = values_of(alerts, "alertname", 2);
 
         let labels = naming(&relevance(first), &Vec::from_iter(shared.iter()), group_labels);
         for NamingLabel { name, value, short, is_essential } in labels {
@@ -94,13 +136,8 @@ impl Title {
             self.labels.push((name.to_owned(), value.to_owned()));
         }
 
-        for name in ENVIRONMENTS.into_iter().filter(|name| !shared.has(name)) {
-            let environments = values_of(name, ENVIRONMENTS_MAX);
-            if !environments.is_empty() {
-                // Production may be the one environment that has no label.
-                let are_all_named = alerts.iter().all(|alert| alert.labels.has(name));
-                self.add(environments + if are_all_named { "" } else { ", other" }, true);
-            }
+        for environments in environments(alerts, shared) {
+            self.add(environments, true);
         }
     }
 
@@ -232,6 +269,27 @@ mod tests {
             let title = title(crash(&"c".repeat(200)), max_chars);
             assert!(title.chars().count() <= max_chars && title.contains(", ccc"), "{title}");
         }
+    }
+
+    #[test]
+    fn in_a_thread_only_the_tag_changes() {
+        let title = |label, alerts| {
+            let group = Group { labels: [label].into_iter().collect(), ..Group::default() };
+            thread_title(&Data::new(&group, alerts, ""))
+        };
+        let by_name = ("alertname", "KubePodCrashLooping");
+        let ended = || crash("prod").into_resolved("2026-03-02T03:24:00Z".parse().unwrap());
+
+        for (alerts, tag) in [
+            (vec![crash("prod"), crash("a[1]")], "CRITICAL, 2 alerts, prod, a(1)"),
+            (vec![ended()], "RESOLVED, prod"),
+            (vec![ended().into_catch_up()], "CRITICAL, prod, already resolved"),
+        ] {
+            assert_eq!(title(by_name, alerts), format!("[{tag}] KubePodCrashLooping"));
+        }
+
+        let by_cluster = title(("cluster", "prod"), vec![crash("prod")]);
+        assert_eq!(by_cluster, "[CRITICAL, KubePodCrashLooping] prod");
     }
 
     #[test]

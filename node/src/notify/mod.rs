@@ -34,6 +34,7 @@ pub(crate) use receivers::email::converse_with;
 pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::{hash as group_id, hex};
+pub use support::card_counts::CardCounts;
 pub use support::preview::FieldPreview;
 pub use support::purpose::Purpose;
 pub(crate) use support::waits::WAIT_MAX;
@@ -173,6 +174,8 @@ pub struct NotifierEnv {
     pub deny: Arc<Deny>,
     /// Waits that services have asked for.
     pub waits: Arc<Waits>,
+    /// The cards that Teams workflows have lately accepted.
+    pub card_counts: Arc<CardCounts>,
     /// Users of mail servers who log in by OAuth2.
     pub smtp_accounts: Arc<SmtpAccounts>,
     /// How many connections mail servers take at once.
@@ -201,6 +204,7 @@ impl NotifierEnv {
             text_max_bytes: usize::MAX,
             deny,
             waits: Arc::default(),
+            card_counts: Arc::default(),
             smtp_accounts: Arc::default(),
             smtp_limits: Arc::default(),
             variables: Arc::default(),

@@ -181,7 +181,8 @@ pub(crate) fn read_kind<'a, C>(
         warn_of_dropped_proxy(kind, &field, global);
 
         let unset = kind.styled.iter().copied().filter(|(key, _)| !has_text(&field, key));
-        let wording = Wording { markup: config.markup(), unset: unset.collect() };
+        let is_threaded = matches!(&config, Settings::Email(email) if email.threading.enabled);
+        let wording = Wording { markup: config.markup(), unset: unset.collect(), is_threaded };
 
         let destination = destination::of(kind.name, field.node());
         found.integrations.push(Integration {

@@ -100,7 +100,7 @@ fn a_follow_up_names_the_new_alert_and_its_link_later_shows_the_outage() {
     }
 
     let texts = texts();
-    assert!(!texts[0].contains("New:") && texts[1].contains("New: Lag (db-2)"), "{texts:?}");
+    assert!(!texts[0].contains("New:") && texts[1].contains("New: db-2"), "{texts:?}");
 
     hosts.iter().for_each(|labels| post(&node, labels, -1));
     let link =

@@ -123,6 +123,27 @@ fn a_mixed_group_names_its_environments_in_title_page_and_announcement() {
 }
 
 #[test]
+fn an_expiry_does_not_read_as_a_recovery() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let config = format!(
+        "global: {{resolve_timeout: 1s}}\nroute: {{receiver: chat, {ROUTE}}}\nreceivers:\n{}",
+        chat("chat", &slack, "channel: c")
+    );
+    let node = start(&config, &READABLE);
+
+    let abandoned = json!([{"labels": {"alertname": "Abandoned"}}]);
+    assert_eq!(node.post("/api/v2/alerts", &abandoned).status, 200);
+    post(&node, &[("Recovered", "east")], 600);
+    message_with(&slack, "Recovered");
+    post(&node, &[("Recovered", "east")], -1);
+
+    for (name, has_expired) in [("Abandoned", true), ("Recovered", false)] {
+        let message = message_with(&slack, &format!("[RESOLVED] {name}")).to_string();
+        assert_eq!(message.contains("its source stopped sending it"), has_expired, "{message}");
+    }
+}
+
+#[test]
 fn a_line_waits_for_notifications_and_is_dropped_once_it_is_untrue() {
     let slack = Server::start([Reply::text(200, "ok"), Reply::text(503, "")]);
     let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");

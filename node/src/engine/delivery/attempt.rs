@@ -288,6 +288,7 @@ impl AttemptTask {
         permission: &Permission,
         is_large: bool,
     ) -> Result<Sent, SendError> {
+        let expired = attempt.group.expired_fingerprints();
         let mut alerts = attempt.group.take_texts(&attempt.content, attempt.at);
         if let Some(cause) = &attempt.fallback_cause {
             alerts = alerts.into_iter().map(|alert| alert.into_fallback(cause)).collect();
@@ -297,7 +298,11 @@ impl AttemptTask {
             alerts,
             reason: attempt.content.reason.as_str(),
             receiver_data: attempt.data.clone(),
-            situation: Situation { added: attempt.added.clone(), ..self.situation(attempt) },
+            situation: Situation {
+                added: attempt.added.clone(),
+                expired,
+                ..self.situation(attempt)
+            },
         };
         let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
         let series = match series {

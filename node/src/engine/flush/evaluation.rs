@@ -10,6 +10,7 @@ use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::notification::{Content, MemberState, MuteCause};
 use tocsin_core::time;
+use tocsin_core::timeline::EndCause;
 
 use super::Flush;
 use super::mutes::{MutedMember, Mutes};
@@ -35,6 +36,7 @@ pub(in crate::engine) struct GroupContent {
 pub(super) struct ListedAlert {
     pub(super) hash: AlertHash,
     pub(super) text: message::Alert,
+    pub(super) has_expired: bool,
 }
 
 impl GroupContent {
@@ -50,6 +52,13 @@ impl GroupContent {
         alerts.map(|alert| alert.text.fingerprint.clone()).collect()
     }
 
+    /// See [`Situation::expired`].
+    pub(in crate::engine) fn expired_fingerprints(&self) -> BTreeSet<String> {
+        let expired = self.alerts.iter().filter(|alert| alert.has_expired);
+
+        expired.map(|alert| alert.text.fingerprint.clone()).collect()
+    }
+
     /// The texts of a message's alerts, in order.
     pub(in crate::engine) fn take_texts(
         &mut self,
@@ -61,7 +70,7 @@ impl GroupContent {
 
         let alerts = std::mem::take(&mut self.alerts).into_iter();
         let texts = alerts.filter(|alert| listed.contains(&alert.hash)).map(|alert| match alert {
-            ListedAlert { hash, text } if catch_up.contains(&hash) => text.into_catch_up(),
+            ListedAlert { hash, text, .. } if catch_up.contains(&hash) => text.into_catch_up(),
             ListedAlert { text, .. } if content.firing.is_empty() => text.into_resolved(now),
             ListedAlert { text, .. } => text,
         });
@@ -216,7 +225,9 @@ impl Flush {
             }
             if with_texts && (state.has_ended() || state.mute.is_none()) {
                 let text = alert.message(state.has_ended());
-                evaluation.content.alerts.push(ListedAlert { hash: state.hash, text });
+                let has_expired =
+                    state.has_ended() && EndCause::of(&alert.times()) == EndCause::Expired;
+                evaluation.content.alerts.push(ListedAlert { hash: state.hash, text, has_expired });
             }
         });
         evaluation.add_expired(members, moved);

@@ -3,6 +3,7 @@
 pub(super) mod bots;
 pub(super) mod built_in;
 pub(super) mod call;
+pub(super) mod card_counts;
 pub(super) mod directory;
 pub(super) mod exact;
 pub(super) mod footer;

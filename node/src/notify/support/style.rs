@@ -3,7 +3,7 @@
 use tocsin_service::clock::local_zone;
 
 use super::call::Call;
-use crate::message::{Markup, Readable, is_mild};
+use crate::message::{Markup, Readable, is_mild, thread_title};
 use crate::options::Style;
 
 /// What a key holds in the readable style.
@@ -29,6 +29,8 @@ pub(crate) struct Wording {
     pub(crate) markup: Markup,
     /// The keys that the style may fill, because the configuration leaves them unset.
     pub(crate) unset: Vec<(&'static str, Part)>,
+    /// The service keeps a group's messages together by their titles.
+    pub(crate) is_threaded: bool,
 }
 
 impl Call<'_> {
@@ -56,12 +58,13 @@ impl Call<'_> {
         });
 
         Some(match part {
+            Part::Title if self.wording.is_threaded => thread_title(&self.data),
             Part::Title => self.inert(message.title.clone()),
             Part::Heading => markup.text(&message.title),
             Part::Line => self.inert(message.line()),
-            Part::Body => message.body(markup),
+            Part::Body => message.main_text(markup),
             Part::TitleAndBody => {
-                [markup.text(&message.title), message.body(markup)].join(markup.line_break())
+                [markup.text(&message.title), message.main_text(markup)].join(markup.line_break())
             }
             Part::Link => message.link().to_owned(),
             Part::Page => message.page(),
@@ -71,13 +74,13 @@ impl Call<'_> {
 
     /// The best cut of a main text that `fits`; `None` if the style has not written the text.
     pub(super) fn cut_styled(&self, text: &str, fits: impl Fn(&str) -> bool) -> Option<String> {
-        let Wording { markup, unset } = self.wording;
+        let Wording { markup, unset, .. } = self.wording;
         let message = self.readable.get()?;
         let (field, _) =
             unset.iter().find(|(_, part)| matches!(part, Part::Body | Part::TitleAndBody))?;
 
-        let title = text.strip_suffix(&message.body(*markup))?;
-        let mut cuts = message.cut_bodies(*markup).map(|body| format!("{title}{body}"));
+        let head = text.strip_suffix(&message.body(*markup))?;
+        let mut cuts = message.cut_bodies(*markup).map(|body| format!("{head}{body}"));
         cuts.find(|cut| fits(cut)).inspect(|_| self.warn_of_cut(field))
     }
 

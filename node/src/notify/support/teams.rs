@@ -2,6 +2,7 @@
 
 use http::Method;
 use serde::Serialize;
+use tokio::time::Instant;
 use url::Url;
 
 use super::call::Call;
@@ -34,7 +35,8 @@ pub(crate) async fn post(
     let url = call.read_url("webhook_url", url).await?;
     call.check_wait(client, &url)?;
     let is_connector = is_connector(&url);
-    let answer = call.send(client, Request::json(Method::POST, url, json::body(&card)?)).await?;
+    let request = Request::json(Method::POST, url.clone(), json::body(&card)?);
+    let answer = call.send(client, request).await?;
     answer.check()?;
     let text = answer.text();
     let inner = text
@@ -49,6 +51,14 @@ pub(crate) async fn post(
     {
         let what = format!("error response from Teams: {text}");
         return Err(SendError::refused(what, FailureReason::ClientError));
+    }
+
+    if !is_connector && call.parts.card_counts.add(&url, Instant::now()) {
+        call.warn(
+            "webhook_url",
+            "sent more than 25 cards in five minutes to a Teams workflow, which may delay or drop \
+             the excess; group by fewer labels, or let the workflow post as a user",
+        );
     }
     Ok(Sent::default())
 }

@@ -114,6 +114,34 @@ async fn a_resolution_names_the_acknowledged_alerts_that_still_fire() {
 }
 
 #[tokio::test]
+async fn notices_lead_a_readable_text_and_only_that_text_mentions_an_expiry() {
+    let mut batch = still_acknowledged("ann");
+    batch.situation.expired.insert(batch.alerts[0].fingerprint.clone());
+    let parts = styled(Style::Readable);
+
+    let message = received(&parts, "slack", &[], &batch).await;
+    let notices = "2 acknowledged alerts of this group are still firing (ann); \
+                   1 of 2 ended because its source stopped sending it";
+    let text = message.json["attachments"][0]["text"].as_str().unwrap();
+    assert_eq!(text.lines().next(), Some(notices));
+    assert_eq!(text.matches("still firing").count(), 1, "{text}");
+
+    for (parts, keys) in [(parts, own(&["text"])), (styled(Style::Alertmanager), Vec::new())] {
+        assert!(!received(&parts, "slack", &keys, &batch).await.shows(&["stopped sending"]));
+    }
+}
+
+#[tokio::test]
+async fn a_readable_subject_keeps_its_thread() {
+    let keys = [("threading", json!({"enabled": true, "thread_by_date": "none"}))];
+
+    for (batch, tag) in [(firing(), "CRITICAL"), (resolved(), "RESOLVED")] {
+        let message = received(&styled(Style::Readable), "email", &keys, &batch).await;
+        assert!(message.shows(&[&format!("[{tag}, 2 alerts] DiskFull")]), "{}", message.json);
+    }
+}
+
+#[tokio::test]
 async fn facts_and_the_link_survive_a_cut() {
     let summary = "A disk is full. ".repeat(10);
     let long = changed(escalated(many()), |alert| Alert {

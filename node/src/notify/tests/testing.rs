@@ -79,6 +79,7 @@ pub(crate) fn parts() -> NotifierEnv {
         deny: Deny::parse([]).unwrap(),
         waits: Arc::default(),
         smtp_accounts: Arc::default(),
+        card_counts: Arc::default(),
         smtp_limits: Arc::default(),
         variables: Arc::default(),
     }
