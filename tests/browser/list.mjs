@@ -1,12 +1,10 @@
-// The Alerts page: one line for each alert, below a line of state that stays true.
+// The Alerts page: a short row for each alert, below a line of state that stays true.
 import { assert, eventually, given, test, violations } from './driver.mjs';
 import { post } from './seed.mjs';
 
 const { base } = given;
 const SCREEN = { width: 1440, height: 900 };
-const DESCRIPTION = 'The file system of db-1 has only 2 % left, and fills within an hour. '.repeat(
-  4,
-);
+const DESCRIPTION = 'The file system of db-1 has only 2 % left.';
 
 const alert = (alertname, labels) => ({
   labels: { alertname, severity: 'critical', cluster: 'prod', instance: 'db-1', ...labels },
@@ -113,6 +111,26 @@ async function historyKeepsTheZone(t) {
   await t.close(page);
 }
 
+async function aLongTextGetsTwoLinesAndOpens(t) {
+  const annotations = { description: `${DESCRIPTION} `.repeat(12) };
+  await post(base, [{ ...alert('Long'), annotations }]);
+
+  const page = await t.page({ ...SCREEN, script: false });
+  const text = page.locator('.alert .description');
+  const lines = () =>
+    text.evaluate((one) => one.clientHeight / parseFloat(getComputedStyle(one).lineHeight));
+
+  await eventually('the alert is listed', async () => {
+    await page.goto(`${base}/alerts?filter=alertname%3DLong`);
+    return (await text.count()) === 1;
+  });
+  assert.equal(Math.round(await lines()), 2);
+
+  await text.click();
+  assert.ok((await lines()) > 3);
+  await t.close(page);
+}
+
 await test(async (t) => {
   await anEmptyPageIsNotCalm(t);
   await aHiddenTabCounts(t);
@@ -121,4 +139,5 @@ await test(async (t) => {
   await marksFollowInAHeldList(t, 320, 'B', 12);
   await aHangingRequestEndsTheAllClear(t);
   await historyKeepsTheZone(t);
+  await aLongTextGetsTwoLinesAndOpens(t);
 });

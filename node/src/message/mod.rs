@@ -35,10 +35,12 @@ pub(crate) use naming::{ENVIRONMENTS, naming};
 pub use notice::Situation;
 pub(crate) use notice::{ACKNOWLEDGE_LABEL, notice_line};
 pub use object::dot;
-pub(crate) use problems::SUMMARY_NAMES;
+pub(crate) use problems::{ERROR_NAME, SUMMARY_NAMES};
 pub(crate) use readable::{Readable, time_of_day};
 pub use severity::severity_rank;
-pub(crate) use severity::{CRITICAL_RANK_MAX, is_mild, most_severe_first};
+pub(crate) use severity::{
+    CRITICAL_RANK_MAX, INFO_RANK, UNKNOWN_RANK, WARNING_RANK, is_mild, most_severe_first,
+};
 pub(crate) use subject::{HOSTS, pod_labels, subject, without_port};
 pub use text::{Rendering, TemplateError, Templates};
 pub(crate) use text::{function_names, read_template};

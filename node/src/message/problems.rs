@@ -15,10 +15,14 @@ const LINE_TEXT_CHARS: usize = 300;
 const TEXT_MIN_CHARS: usize = 60;
 const PAST: &str = "While firing:";
 
+/// The annotation in which Grafana says why a rule's query has failed.
+pub(crate) const ERROR_NAME: &str = "Error";
+
 /// The annotations that say what is wrong, in detail and in short. The first one that is set
-/// counts. In `Error`, Grafana says why a rule's query has failed.
-const DESCRIPTION_NAMES: [&str; 5] = ["Error", "description", "summary", "message", "title"];
-pub(crate) const SUMMARY_NAMES: [&str; 5] = ["summary", "message", "title", "description", "Error"];
+/// counts.
+const DESCRIPTION_NAMES: [&str; 5] = [ERROR_NAME, "description", "summary", "message", "title"];
+pub(crate) const SUMMARY_NAMES: [&str; 5] =
+    ["summary", "message", "title", "description", ERROR_NAME];
 
 /// All fields are plain text.
 #[derive(Clone, Default)]

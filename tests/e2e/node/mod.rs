@@ -11,4 +11,5 @@ mod history;
 mod limits;
 mod messages;
 mod mistakes;
+mod rows;
 mod ui;

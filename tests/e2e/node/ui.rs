@@ -112,7 +112,7 @@ fn open_pages_keep_up_and_leave_their_reader_alone() {
 }
 
 #[test]
-fn each_alert_is_one_line_below_a_state_that_stays_true() {
+fn each_alert_has_a_short_row_below_a_state_that_stays_true() {
     let sink = Sink::start();
     let hanging = Server::start([Reply::hang()]);
     let config = format!(

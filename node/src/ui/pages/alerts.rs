@@ -17,7 +17,7 @@ use tocsin_service::web::Body;
 use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::{AlertView, Target};
-use crate::message::{ENVIRONMENTS, severity_rank};
+use crate::message::{ENVIRONMENTS, UNKNOWN_RANK, severity_rank};
 use crate::ui::parts::alert_line::{self, AlertLine};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
@@ -174,8 +174,6 @@ struct Choice {
 
 struct ShownGroup {
     labels: Arc<Labels>,
-    /// The names of the labels that tell its rows apart.
-    telling: BTreeSet<String>,
     /// The name of its alerts; else its labels, or why it has none.
     title: String,
     /// What else a collapsed group says: the first summary, after the names of its alerts unless
@@ -230,7 +228,7 @@ impl ShownGroup {
     }
 
     fn line<'a>(&self, row: &'a AlertRow) -> AlertLine<'a> {
-        AlertLine::new(row, &self.labels, &self.telling)
+        AlertLine::new(row, &self.labels)
     }
 
     fn class(&self) -> &'static str {
@@ -463,19 +461,18 @@ fn shown_group(
         }
     });
     let acknowledged = group.facts.iter().filter(|fact| fact.acknowledgement.is_some()).count();
-    let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
+    let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(UNKNOWN_RANK);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
     let environments = place::mixed_environments(&app.engine, &all);
     let mut place = group_place(group, &rows, &shared);
     place.retain(|chip| environments.iter().all(|mixed| mixed.name != chip.name));
 
-    let telling = labels::tell_apart(&mut rows);
+    labels::tell_apart(&mut rows);
     let (title, lead) = heading(params, group, &rows);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
     ShownGroup {
         labels: Arc::clone(&group.labels),
-        telling,
         title,
         lead,
         place,

@@ -1,14 +1,15 @@
-//! What the one line of an alert shows in a list, and what a tap opens.
-
-use std::collections::BTreeSet;
+//! What the row of an alert shows in a list, and what a tap opens.
 
 use tocsin_core::label::Labels;
 
 use super::labels::{AlertRow, Chip};
 use crate::message::ENVIRONMENTS;
+use crate::message::cut::TextLimit;
 
 /// The number of colours for environments in `alerts.css`.
 const COLOURS: usize = 7;
+/// The beginning of a text that a row shows even on a phone.
+const VISIBLE_TEXT: TextLimit = TextLimit::chars(100);
 
 pub(crate) struct AlertLine<'a> {
     pub(crate) environments: Vec<&'a Chip>,
@@ -23,23 +24,27 @@ pub(crate) struct AlertLine<'a> {
 }
 
 impl<'a> AlertLine<'a> {
-    /// `heading` has the group's labels, and `telling` names the labels that tell its rows apart.
-    pub(crate) fn new(row: &'a AlertRow, heading: &Labels, telling: &BTreeSet<String>) -> Self {
+    /// `heading` has the group's labels.
+    pub(crate) fn new(row: &'a AlertRow, heading: &Labels) -> Self {
         let (environments, mut labels): (Vec<_>, Vec<_>) =
             row.place.iter().partition(|chip| ENVIRONMENTS.contains(&&*chip.name));
-        let [text, folded_text] = by_relevance(&row.summary, row.description(), &labels);
+        let [text, folded_text] = match row.error() {
+            Some(error) if error != row.summary => [error, &row.summary],
+            _ => by_relevance(&row.summary, row.description(), &labels),
+        };
 
-        // A label that the text quotes by chance, such as `job="node"`, can precede the subject.
+        // Any other label may be a guess, whose value says nothing without its name.
         let position = labels.iter().position(|chip| row.subject.as_ref() == Some(&chip.name));
-        let subject = match (!labels.is_empty()).then(|| labels.remove(position.unwrap_or(0))) {
+        let subject = match position.map(|position| labels.remove(position)) {
             Some(chip) if !heading.get("alertname").is_empty() => chip.value.clone(),
             Some(chip) if !heading.has(&chip.name) => format!("{} {}", row.name, chip.value),
             _ => row.name.clone(),
         };
 
-        // A narrow window cuts the text, so the text does not count as telling rows apart.
+        let visible = VISIBLE_TEXT.prefix(text);
         labels.retain(|chip| {
-            telling.contains(&chip.name) || !(heading.has(&chip.name) || text.contains(&chip.value))
+            let is_shown = heading.has(&chip.name) || visible.contains(&chip.value);
+            row.telling.contains(&chip.name) || !is_shown
         });
 
         let is_folded = |chip: &&Chip| !labels.contains(chip) && !environments.contains(chip);

@@ -1,6 +1,6 @@
 //! Alerts as rows of a page: labels, severity, annotations, and what suppresses them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -13,7 +13,9 @@ use super::when::{When, span};
 use super::{link, place, submission};
 use crate::app::HttpRequest;
 use crate::engine::{AlertView, Handle};
-use crate::message::{RUNBOOK_NAMES, SUMMARY_NAMES, is_internal, severity_rank};
+use crate::message::{
+    ERROR_NAME, INFO_RANK, RUNBOOK_NAMES, SUMMARY_NAMES, WARNING_RANK, is_internal, severity_rank,
+};
 
 const CHIP_MAX_CHARS: usize = 500;
 
@@ -61,8 +63,8 @@ pub(crate) fn chips<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec
 pub(crate) fn severity_class(rank: u8) -> &'static str {
     match rank {
         0 | 1 => "critical",
-        2 => "warning",
-        3 => "info",
+        WARNING_RANK => "warning",
+        INFO_RANK => "info",
         _ => "other",
     }
 }
@@ -102,12 +104,13 @@ pub(crate) struct Note {
     pub(crate) is_link: bool,
 }
 
-/// Adds labels to the places of all rows, until the rows of different alerts differ. Returns the
-/// names of the labels that tell the rows apart.
-pub(crate) fn tell_apart(rows: &mut [AlertRow]) -> BTreeSet<String> {
-    let mut names = BTreeSet::<String>::new();
+/// Adds labels to the places of rows, until the rows of each alert name differ. A label that tells
+/// one rule's alerts apart may only name the exporter in another rule's alert.
+pub(crate) fn tell_apart(rows: &mut [AlertRow]) {
+    let mut by_rule = BTreeMap::<String, BTreeSet<String>>::new();
 
     for (index, row) in rows.iter().enumerate() {
+        let names = by_rule.entry(row.name.clone()).or_default();
         let is_alike = |other: &&AlertRow| other.name == row.name && other.severity == row.severity;
 
         for other in rows[..index].iter().filter(is_alike) {
@@ -122,11 +125,12 @@ pub(crate) fn tell_apart(rows: &mut [AlertRow]) -> BTreeSet<String> {
     }
 
     for row in rows {
-        let telling = row.chips.iter().filter(|chip| names.contains(&chip.name));
+        row.telling.clone_from(&by_rule[&row.name]);
+
+        let telling = row.chips.iter().filter(|chip| row.telling.contains(&chip.name));
         let missing = Vec::from_iter(telling.filter(|chip| !row.place.contains(chip)).cloned());
         row.place.extend(missing);
     }
-    names
 }
 
 /// A link of an alert: its runbook, another address among its annotations, its expression in Prometheus.
@@ -145,6 +149,8 @@ pub(crate) struct AlertRow {
     pub(crate) chips: Vec<Chip>,
     /// The labels that are never folded: see [`place::chips`] and [`tell_apart`].
     pub(crate) place: Vec<Chip>,
+    /// The names of the labels that [`tell_apart`] has chosen.
+    pub(crate) telling: BTreeSet<String>,
     /// The name of the subject's label.
     pub(crate) subject: Option<String>,
     /// Internal annotations come last.
@@ -182,10 +188,22 @@ impl AlertRow {
         self.notes.iter().filter(|note| !note.is_link && !shown.contains(&&*note.value)).collect()
     }
 
-    /// Empty unless it differs from the summary.
+    /// The error of a failed query, or else the description. Empty if that equals the summary.
     pub(crate) fn description(&self) -> &str {
-        let note = self.notes.iter().find(|note| note.name == "description" && !note.is_link);
-        note.map(|note| &*note.value).filter(|text| *text != self.summary).unwrap_or_default()
+        let text = self.error().or_else(|| self.note("description"));
+
+        text.filter(|text| *text != self.summary).unwrap_or_default()
+    }
+
+    /// Why Grafana's query has failed. The rule's own texts then state what nobody has measured.
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.note(ERROR_NAME).filter(|text| !text.trim().is_empty())
+    }
+
+    fn note(&self, name: &str) -> Option<&str> {
+        let note = self.notes.iter().find(|note| note.name == name && !note.is_link);
+
+        note.map(|note| &*note.value)
     }
 }
 
@@ -230,6 +248,7 @@ pub(crate) fn row(
         summary: summary.map(|note| note.value.clone()).unwrap_or_default(),
         chips,
         place: place::chips(&relevance),
+        telling: BTreeSet::new(),
         subject: relevance.subject().map(str::to_owned),
         links: links(&notes, view.alert.generator_url()),
         since: When::distance(view.alert.times().starts_at, now),
