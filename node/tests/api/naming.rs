@@ -127,13 +127,13 @@ async fn every_page_that_names_an_alert_names_its_cluster() {
 
     for (request, start, end) in [
         (get("/alerts"), r#"<div class="what">"#, "<details"),
-        (get("/alerts"), r#"<span class="place">"#, r#"<span class="lead">"#),
+        (get("/alerts"), r#"<span class="place">"#, r#"<span class="lead""#),
         (get("/history"), r#"<tr><th scope="row">"#, "</th>"),
         (form(one.to_owned()), r#"name="scope" value="own""#, "</label>"),
         (form(format!("{one}&alert={other}")), r#"name="scope" value="own""#, "</label>"),
         (form(one.to_owned()), r#"name="scope" value="pod""#, "</label>"),
         (form(one.to_owned()), r#"<h2 id="h-prev">"#, "</ul>"),
-        (acknowledge, r#"<span class="description">"#, "</li>"),
+        (acknowledge, r#"<span class="description" dir="auto">"#, "</li>"),
     ] {
         let page = request.to(node.address).await.body;
         let shown = texts(&page, start, &[end, "<details"]);
