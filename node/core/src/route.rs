@@ -312,6 +312,16 @@ impl Routes {
         found
     }
 
+    /// The groups that an alert with these labels joins: each group's route and key.
+    pub fn groups_of<'a>(
+        &'a self,
+        labels: &'a dyn Lookup,
+    ) -> impl Iterator<Item = (&'a Route, String)> {
+        let routes = self.matching(labels).into_iter().filter_map(|index| self.get(index));
+
+        routes.map(|route| (&**route, route.group_key(&route.group_labels(labels))))
+    }
+
     /// The route with that number; shared, so that a delivery can keep it.
     #[must_use]
     pub fn get(&self, index: RouteIndex) -> Option<&Arc<Route>> {

@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn only_a_receivers_own_integration_calls_an_alert_undelivered() {
         let at = Timestamp::UNIX_EPOCH;
-        let failing = Failing { since: at, at, why: "refused with 404".into(), destination: None };
+        let failing = Failing { since: at, at, why: "refused with 404".into(), endpoint: None };
 
         for (integration, is_counted) in [("webhook", true), ("fallback webhook", false)] {
             let names = ("pager".to_owned(), integration.to_owned());

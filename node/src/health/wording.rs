@@ -114,16 +114,21 @@ pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> Phrase {
     let lead = Phrase::new(if named.is_empty() { "Nobody has been notified: " } else { "" });
     let joined = clauses.into_iter().reduce(|all, next| all.text("; ").then(next.0));
     let joined = joined.unwrap_or_default().0;
-    let is_cut = matches!(joined.last(), Some(Piece::Text(text)) if text.ends_with(CUT_MARK));
+    let stop = match joined.last() {
+        Some(Piece::Text(text)) => full_stop(text),
+        _ => ".",
+    };
 
-    lead.then(joined).text(if is_cut { "" } else { "." })
+    lead.then(joined).text(stop)
 }
 
 /// An error with one full stop, or with none if the error was cut.
 pub(super) fn sentence(error: &str) -> String {
-    let stop = if error.ends_with(CUT_MARK) { "" } else { "." };
+    format!("{}{}", error.trim_end_matches('.'), full_stop(error))
+}
 
-    format!("{}{stop}", error.trim_end_matches('.'))
+fn full_stop(text: &str) -> &'static str {
+    if text.ends_with(CUT_MARK) { "" } else { "." }
 }
 
 /// The words before a [`condition`] in a sentence.

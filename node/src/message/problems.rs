@@ -1,7 +1,7 @@
 //! What a readable message says is wrong: the texts of its alerts, at any length.
 
 use super::cut::{distinct, is_blank, one_line, short_line, short_lines};
-use super::names::Names;
+use super::distinct_names::Names;
 use super::{Alert, Kv, differences, is_internal, is_web};
 
 /// Up to this many alerts get a line each. More are summarised by label.

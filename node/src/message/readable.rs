@@ -9,8 +9,8 @@ use tocsin_core::time;
 
 use super::cut::{TextLimit, short_line};
 use super::differences::{in_order, relevance, shared_labels};
+use super::distinct_names::Names;
 use super::links::Links;
-use super::names::Names;
 use super::naming::is_about_monitoring;
 use super::notice::notice_line;
 use super::problems::{AlertLine, Problems, as_past, description, gist};

@@ -58,8 +58,8 @@ impl Flush {
 
         let routes = self.active.routes();
         self.shared.tables.alerts.with(alert, |alert| {
-            for route in routes.matching(&alert).into_iter().filter_map(|index| routes.get(index)) {
-                keys.push(route.group_key(&route.group_labels(&alert)).into());
+            for (_, key) in routes.groups_of(&alert) {
+                keys.push(key.into());
             }
         });
         keys

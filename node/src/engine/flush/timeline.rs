@@ -13,7 +13,6 @@ use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::{OutOfHours, Suppression};
-use tocsin_core::nflog::integration_name;
 use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 use tocsin_core::time;
@@ -177,7 +176,7 @@ impl Flush {
     }
 
     fn name_of(&self, integration: &ActiveIntegration) -> String {
-        let name = integration_name(&integration.addressee.kind, integration.addressee.index);
+        let name = integration.addressee.name();
 
         if self.shared.options.notify_dry_run { format!("{name} ({DRY_RUN})") } else { name }
     }

@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
 use tocsin_core::message_id::MessageId;
-use tocsin_core::nflog::integration_name;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::report::Report;
 use tocsin_core::time;
@@ -157,8 +156,7 @@ impl Handle {
                 succeeded_at < Some(failure.at) && failure.counts(integration.endpoint, false, now)
             });
 
-            let integration = integration_name(&addressee.kind, addressee.index);
-            Some(LastResult { integration, sent, failing })
+            Some(LastResult { integration: addressee.name(), sent, failing })
         });
         results.collect()
     }

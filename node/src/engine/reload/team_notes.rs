@@ -44,8 +44,7 @@ pub(super) fn find(shared: &Shared, new: &Config) -> Vec<String> {
 }
 
 fn group_keys(routes: &Routes, alert: &AlertRef<'_>) -> BTreeSet<String> {
-    let matching = routes.matching(alert).into_iter().filter_map(|index| routes.get(index));
-    matching.map(|route| route.group_key(&route.group_labels(alert))).collect()
+    routes.groups_of(alert).map(|(_, key)| key).collect()
 }
 
 /// The main file's null routes do not protect a team.

@@ -35,6 +35,14 @@ pub struct HistoryTable {
     version: AtomicU64,
 }
 
+/// The contents of a record.
+#[derive(Default)]
+struct StoredHistory {
+    history: History,
+    /// The integration's `endpoint` at the last failure.
+    failing_endpoint: Option<u64>,
+}
+
 /// The last results of an integration, whatever the group.
 #[derive(Debug, Clone, Default)]
 pub(in crate::engine) struct Latest {
@@ -55,8 +63,8 @@ pub struct Failing {
     pub at: Timestamp,
     /// Why that one failed.
     pub why: Box<str>,
-    /// The hash of the destination, with the keys from `global`. Releases up to 1.4.0 store none.
-    pub destination: Option<u64>,
+    /// The integration's `endpoint` at that attempt. Releases up to 1.4.0 store none.
+    pub endpoint: Option<u64>,
 }
 
 impl Failing {
@@ -67,13 +75,13 @@ impl Failing {
     /// that a reload has since replaced.
     pub(in crate::engine) fn counts(&self, endpoint: u64, is_owed: bool, now: Timestamp) -> bool {
         *self.why != *SENDER_LOST
-            && self.destination.is_none_or(|destination| destination == endpoint)
+            && self.endpoint.is_none_or(|failed| failed == endpoint)
             && (is_owed || time::since(now, self.at) < FAILURE_COUNTS_FOR)
     }
 
-    /// Whether an outage that began at `since`, at that destination, continues this one.
-    fn is_continued(&self, since: Timestamp, destination: Option<u64>) -> bool {
-        self.destination == destination && time::since(since, self.at) < FAILURE_COUNTS_FOR
+    /// Whether an outage that began at `since`, at that endpoint, continues this one.
+    fn is_continued(&self, since: Timestamp, endpoint: Option<u64>) -> bool {
+        self.endpoint == endpoint && time::since(since, self.at) < FAILURE_COUNTS_FOR
     }
 }
 
@@ -89,7 +97,8 @@ impl Latest {
     }
 
     /// Histories come in any order.
-    fn add(&mut self, history: &History, destination: Option<u64>, is_test: bool) {
+    fn add(&mut self, stored: &StoredHistory, is_test: bool) {
+        let StoredHistory { ref history, failing_endpoint: endpoint } = *stored;
         let last = history.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
         let Some(Attempt { at, text, .. }) = last else { return };
         let known = self.failing.take();
@@ -100,15 +109,15 @@ impl Latest {
                 known
             }
             (Some(since), Some(known)) if *at < known.at => {
-                let older = Failing { since, at: *at, why: Box::default(), destination };
-                let is_one_outage = older.is_continued(known.since, known.destination);
+                let older = Failing { since, at: *at, why: Box::default(), endpoint };
+                let is_one_outage = older.is_continued(known.since, known.endpoint);
                 let since = if is_one_outage { since.min(known.since) } else { known.since };
                 Some(Failing { since, ..known })
             }
             (Some(since), known) => {
-                let known = known.filter(|known| known.is_continued(since, destination));
+                let known = known.filter(|known| known.is_continued(since, endpoint));
                 let since = known.map_or(since, |known| known.since.min(since));
-                Some(Failing { since, at: *at, why: text.clone(), destination })
+                Some(Failing { since, at: *at, why: text.clone(), endpoint })
             }
         };
         let sent = self.succeeded_at().unwrap_or(Timestamp::MIN);
@@ -126,20 +135,18 @@ impl HistoryTable {
     /// The last attempts of an integration for a group.
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<History> {
-        Some(self.with_destination(key)?.0)
+        Some(self.stored(key)?.history)
     }
 
-    /// The same, with the destination of the last failure.
-    fn with_destination(&self, key: &EntryKey) -> Option<(History, Option<u64>)> {
+    fn stored(&self, key: &EntryKey) -> Option<StoredHistory> {
         stored(&self.lock().get(key.text())?.value)
     }
 
     /// The failure of an integration's last attempt for one group, unless a test has succeeded
     /// since.
     pub(in crate::engine) fn failing(&self, key: &EntryKey) -> Option<Failing> {
-        let (history, destination) = self.with_destination(key)?;
         let mut latest = Latest::default();
-        latest.add(&history, destination, false);
+        latest.add(&self.stored(key)?, false);
 
         let tested = self.latest_by_key(keyed::split(key.text()).1).and_then(|all| all.tested);
         latest.failing.filter(|failing| tested < Some(failing.at))
@@ -172,7 +179,7 @@ impl HistoryTable {
     pub fn all(&self) -> impl Iterator<Item = (String, History)> {
         let keys = self.lock().keys().filter(|key| keyed::split(key).0 != TEST_GROUP);
         keys.filter_map(|key| {
-            let (history, _) = stored(&self.lock().get(&key)?.value)?;
+            let history = stored(&self.lock().get(&key)?.value)?.history;
             Some((key, history))
         })
     }
@@ -199,65 +206,56 @@ impl HistoryTable {
         key: &EntryKey,
         attempt: Attempt,
     ) {
-        let (mut history, destination) = self.with_destination(key).unwrap_or_default();
-        history.push(attempt);
+        let mut stored = self.stored(key).unwrap_or_default();
+        stored.history.push(attempt);
 
-        self.write_history(writer, key, &history, destination);
+        self.write_history(writer, key, &stored);
     }
 
-    /// Adds an attempt that has failed at this destination.
+    /// Adds an attempt that has failed at this endpoint.
     pub(in crate::engine) fn write_failure(
         &self,
         writer: &mut Writer<'_>,
         key: &EntryKey,
         attempt: Attempt,
-        destination: u64,
+        endpoint: u64,
     ) {
-        let (mut history, former) = self.with_destination(key).unwrap_or_default();
-        if former.is_some_and(|former| former != destination) {
-            history.forget_outage();
+        let mut stored = self.stored(key).unwrap_or_default();
+        if stored.failing_endpoint.replace(endpoint).is_some_and(|former| former != endpoint) {
+            stored.history.forget_outage();
         }
-        history.push(attempt);
+        stored.history.push(attempt);
 
-        self.write_history(writer, key, &history, Some(destination));
+        self.write_history(writer, key, &stored);
     }
 
-    fn write_history(
-        &self,
-        writer: &mut Writer<'_>,
-        key: &EntryKey,
-        history: &History,
-        destination: Option<u64>,
-    ) {
-        let Some(expires_at) = history.expires_at() else { return };
+    fn write_history(&self, writer: &mut Writer<'_>, key: &EntryKey, stored: &StoredHistory) {
+        let Some(expires_at) = stored.history.expires_at() else { return };
         let draft = Draft {
             kind: kind::HISTORY,
             key: body::copy(key.text().as_bytes()),
             rank: 0,
             expires_at_ms: expires_at.as_millisecond(),
-            body: encode(history, destination, Vec::new()),
+            body: encode(stored, Vec::new()),
         };
 
         let now = writer.moment();
-        writer.put_decoded(draft, now, |record| {
-            self.store(key.text(), record, history, destination);
-        });
+        writer.put_decoded(draft, now, |record| self.store(key.text(), record, stored));
     }
 
-    /// `history` and `destination` are what the record says.
-    fn store(&self, key: &str, record: &Record, history: &History, destination: Option<u64>) {
+    /// `new` is the decoded body of the record.
+    fn store(&self, key: &str, record: &Record, new: &StoredHistory) {
         let (group, integration) = keyed::split(key);
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         let known = match latest.get_mut(integration) {
             Some(known) => known,
             None => latest.entry(integration.into()).or_default(),
         };
-        known.add(history, destination, group == TEST_GROUP);
+        known.add(new, group == TEST_GROUP);
         drop(latest);
         let old = self.lock().put(key, record, record.body[..].into());
-        let fails = |history: &History| history.failing_since().is_some();
-        if !(fails(history) && old.and_then(|old| stored(&old)).is_some_and(|(old, _)| fails(&old)))
-        {
+        let fails = |one: &StoredHistory| one.history.failing_since().is_some();
+        if !(fails(new) && old.and_then(|old| stored(&old)).is_some_and(|old| fails(&old))) {
             self.version.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -273,9 +271,9 @@ impl Table for HistoryTable {
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
-        let (history, destination) = read(body::decode(&record.body)?)?;
+        let stored = read(body::decode(&record.body)?)?;
 
-        self.store(body::text(&record.key)?, record, &history, destination);
+        self.store(body::text(&record.key)?, record, &stored);
         Ok(())
     }
 
@@ -284,10 +282,10 @@ impl Table for HistoryTable {
         let [older, newer] =
             if current.stamp < record.stamp { [&current, record] } else { [record, &current] };
 
-        let (history, destination) = stored(&newer.body)?;
-        let merged = history.merged(&stored(&older.body)?.0)?;
+        let mut merged = stored(&newer.body)?;
+        merged.history = merged.history.merged(&stored(&older.body)?.history)?;
         let unconfirmed = UnconfirmedBody::decode(&*newer.body).ok()?.unconfirmed;
-        Some(encode(&merged, destination, unconfirmed))
+        Some(encode(&merged, unconfirmed))
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
@@ -303,7 +301,8 @@ impl Table for HistoryTable {
     }
 }
 
-fn encode(history: &History, destination: Option<u64>, unconfirmed: Vec<LogBody>) -> Bytes {
+fn encode(stored: &StoredHistory, unconfirmed: Vec<LogBody>) -> Bytes {
+    let history = &stored.history;
     let attempts = history.iter().map(|attempt| AttemptBody {
         at: Some(attempt.at.into()),
         node: attempt.node.as_ref().to_owned(),
@@ -324,19 +323,21 @@ fn encode(history: &History, destination: Option<u64>, unconfirmed: Vec<LogBody>
         unconfirmed,
         dropped: history.dropped(),
         failing_since: history.failing_since().map(Into::into),
-        failing_destination: history.failing_since().and(destination),
+        failing_endpoint: history.failing_since().and(stored.failing_endpoint),
     })
 }
 
 /// Never `None`: the body was read when it was stored.
-fn stored(body: &[u8]) -> Option<(History, Option<u64>)> {
+fn stored(body: &[u8]) -> Option<StoredHistory> {
     body::decode(body).and_then(read).ok()
 }
 
-fn read(body: HistoryBody) -> Result<(History, Option<u64>), Malformed> {
+fn read(body: HistoryBody) -> Result<StoredHistory, Malformed> {
     let attempts = body.attempts.into_iter().map(attempt).collect::<Result<_, _>>()?;
     let since = body.failing_since.map(|since| body::moment(Some(since), "failing_since"));
-    Ok((History::new(attempts, body.dropped, since.transpose()?), body.failing_destination))
+    let history = History::new(attempts, body.dropped, since.transpose()?);
+
+    Ok(StoredHistory { history, failing_endpoint: body.failing_endpoint })
 }
 
 fn attempt(body: AttemptBody) -> Result<Attempt, Malformed> {
@@ -382,7 +383,7 @@ mod tests {
             key: body::copy(key.text().as_bytes()),
             stamp: Stamp::default(),
             expires_at_ms: i64::MAX,
-            body: encode(&history, None, Vec::new()),
+            body: encode(&StoredHistory { history, failing_endpoint: None }, Vec::new()),
         };
         histories.put(&record, true).unwrap();
     }

@@ -19,9 +19,9 @@ pub(in crate::engine) struct HistoryBody {
     pub(in crate::engine) dropped: u32,
     #[prost(message, optional, tag = "4")]
     pub(in crate::engine) failing_since: Option<Time>,
-    /// The destination at which the last attempt has failed.
+    /// The integration's `endpoint` at the last attempt, if that attempt has failed.
     #[prost(fixed64, optional, tag = "5")]
-    pub(super) failing_destination: Option<u64>,
+    pub(super) failing_endpoint: Option<u64>,
 }
 
 /// The one field of a [`HistoryBody`] that every flush reads.

@@ -11,7 +11,7 @@ use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::Ledger;
-use tocsin_core::nflog::EntryKey;
+use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_service::host;
 use tokio::sync::Notify;
 
@@ -29,6 +29,11 @@ pub(in crate::engine) struct Addressee {
 impl Addressee {
     pub(in crate::engine) fn has_position_of(&self, other: &Self) -> bool {
         self.index == other.index && self.kind == other.kind && self.receiver == other.receiver
+    }
+
+    /// Such as `slack 2` or `fallback email`.
+    pub(in crate::engine) fn name(&self) -> String {
+        integration_name(&self.kind, self.index)
     }
 
     /// The key of a group's entries in the notification log and in the history.

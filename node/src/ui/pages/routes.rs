@@ -94,15 +94,20 @@ struct ShownResults {
 }
 
 impl<'a> LastResults<'a> {
-    fn read(app: &App, failures: &'a Failures, receiver: &str, is_fallback: bool) -> Self {
-        let is_wanted = |integration: &str| of_fallback(integration).is_some() == is_fallback;
-        let results = app.engine.last_results(receiver).into_iter();
-        let sent = results.filter(|one| is_wanted(&one.integration)).filter_map(|one| one.sent);
+    /// The results of a receiver's own integrations, and those of its fallback's.
+    fn read(app: &App, failures: &'a Failures, receiver: &str) -> [Self; 2] {
+        let results = app.engine.last_results(receiver);
 
-        let mut failures = failures.iter();
-        let failing =
-            failures.find(|((name, integration), _)| name == receiver && is_wanted(integration));
-        Self { sent: sent.max(), failing: failing.map(|(_, failing)| failing) }
+        [false, true].map(|is_fallback| {
+            let is_wanted = |integration: &str| of_fallback(integration).is_some() == is_fallback;
+            let wanted = results.iter().filter(|one| is_wanted(&one.integration));
+            let sent = wanted.filter_map(|one| one.sent).max();
+
+            let mut failures = failures.iter();
+            let failing = failures
+                .find(|((name, integration), _)| name == receiver && is_wanted(integration));
+            Self { sent, failing: failing.map(|(_, failing)| failing) }
+        })
     }
 
     fn joined(self, other: Self) -> Self {
@@ -297,18 +302,18 @@ fn to_receiver(name: &str) -> String {
 fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
     let config = app.engine.config();
     let (failures, _) = app.health.failures();
-    let read =
-        |receiver: &str, is_fallback| LastResults::read(app, &failures, receiver, is_fallback);
+    let read = config.receivers.iter().map(|one| LastResults::read(app, &failures, &one.name));
+    let receivers = Vec::from_iter(config.receivers.iter().zip(read));
 
     let mut as_fallback = HashMap::<_, LastResults<'_>>::new();
-    for receiver in &config.receivers {
+    for (receiver, [_, at_fallback]) in &receivers {
         if let Some(fallback) = app.engine.fallback(&receiver.name) {
             let results = as_fallback.entry(fallback).or_default();
-            *results = results.joined(read(&receiver.name, true));
+            *results = results.joined(*at_fallback);
         }
     }
 
-    let shown = config.receivers.iter().map(|receiver| {
+    let shown = receivers.into_iter().map(|(receiver, [own, at_fallback])| {
         let [sent, failed] = app.engine.notifications(&receiver.name);
         let kinds: Vec<&str> = receiver.integrations.iter().map(|one| one.kind).collect();
         let last = as_fallback.remove(&*receiver.name).unwrap_or_default();
@@ -320,8 +325,8 @@ fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
             used: is_fallback || config.routes.leads_to(&receiver.name),
             sent,
             failed,
-            results: last.joined(read(&receiver.name, false)).shown(now),
-            fallback: fallback.map(|name| (name, read(&receiver.name, true).shown(now))),
+            results: last.joined(own).shown(now),
+            fallback: fallback.map(|name| (name, at_fallback.shown(now))),
             to: format!("history{}", link::query([("receiver", &*receiver.name)])),
         }
     });

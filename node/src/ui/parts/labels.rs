@@ -13,6 +13,7 @@ use super::when::{When, span};
 use super::{link, place, submission};
 use crate::app::HttpRequest;
 use crate::engine::{AlertView, Handle};
+use crate::message::cut::is_blank;
 use crate::message::{
     ERROR_NAME, INFO_RANK, RUNBOOK_NAMES, SUMMARY_NAMES, WARNING_RANK, is_internal, severity_rank,
 };
@@ -197,7 +198,7 @@ impl AlertRow {
 
     /// Why Grafana's query has failed. The rule's own texts then state what nobody has measured.
     pub(crate) fn error(&self) -> Option<&str> {
-        self.note(ERROR_NAME).filter(|text| !text.trim().is_empty())
+        self.note(ERROR_NAME).filter(|text| !is_blank(text))
     }
 
     fn note(&self, name: &str) -> Option<&str> {

@@ -17,7 +17,7 @@ use tocsin_core::group::GroupId;
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::out_of_hours;
-use tocsin_core::nflog::{Reason, integration_name};
+use tocsin_core::nflog::Reason;
 use tocsin_core::notification::Status;
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::route::{RouteIndex, RouteRef};
@@ -161,7 +161,7 @@ impl<'a> DeliveryReader<'a> {
         let sender = sender.filter(|node| cluster.view().present().any(|one| one.name == *node));
 
         let target = Target {
-            integration: integration_name(&addressee.kind, addressee.index),
+            integration: addressee.name(),
             fallback: integration.is_fallback().then(|| integration.receiver.clone()),
             failure: failure.map(Arc::new),
             repeats_at: ledger.repeat_tick(&integration.policy(&group.route, options)),

@@ -8,7 +8,6 @@ use jiff::Timestamp;
 use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ledger::Ledger;
-use tocsin_core::nflog::integration_name;
 use tocsin_core::resolution;
 use tocsin_core::timeline::{EventKind, LOST_SUFFIX, of_fallback};
 
@@ -94,9 +93,7 @@ impl DeliveryReader<'_> {
             for (integration, ledger) in self.active.integrations(&receiver).iter().zip(ledgers) {
                 let Some(at) = ledger.notified_at(hash, alert.since) else { continue };
 
-                let addressee = &integration.addressee;
-                let name = integration_name(&addressee.kind, addressee.index);
-                let target = self.past_target(&key, &receiver, &name);
+                let target = self.past_target(&key, &receiver, &integration.addressee.name());
                 delivery_to(deliveries, alert.fingerprint, target).set_notified(at);
             }
         }
@@ -109,12 +106,8 @@ impl DeliveryReader<'_> {
             return alert.timelines.iter().map(name).collect();
         }
 
-        let routes = self.active.routes();
-        let matching = routes.matching(&alert.labels).into_iter();
-        let names = matching.filter_map(|index| routes.get(index)).map(|route| {
-            (route.group_key(&route.group_labels(&alert.labels)), route.receiver.clone())
-        });
-        names.collect()
+        let groups = self.active.routes().groups_of(&alert.labels);
+        groups.map(|(route, key)| (key, route.receiver.clone())).collect()
     }
 
     fn add_from_timelines(&self, alert: &PastAlert, deliveries: &mut Vec<Delivery>) {
