@@ -22,8 +22,28 @@ pub(crate) static STYLE: LazyLock<PackedAsset> = LazyLock::new(|| {
     Asset::style("style", &sheets).into()
 });
 
-pub(crate) static SCRIPT: LazyLock<PackedAsset> =
-    LazyLock::new(|| Asset::script("script", include_str!("assets/script.js")).into());
+/// The parts share one scope, which a block keeps apart from the window's. `start.js` comes last,
+/// because only that part runs code at once.
+pub(crate) static SCRIPT: LazyLock<PackedAsset> = LazyLock::new(|| {
+    let parts = [
+        include_str!("assets/script/dom.js"),
+        include_str!("assets/script/times.js"),
+        include_str!("assets/script/morph.js"),
+        include_str!("assets/script/hold.js"),
+        include_str!("assets/script/load.js"),
+        include_str!("assets/script/stream.js"),
+        include_str!("assets/script/links.js"),
+        include_str!("assets/script/filters.js"),
+        include_str!("assets/script/actions.js"),
+        include_str!("assets/script/silences.js"),
+        include_str!("assets/script/settings.js"),
+        include_str!("assets/script/views.js"),
+        include_str!("assets/script/clipboard.js"),
+        include_str!("assets/script/keys.js"),
+        include_str!("assets/script/start.js"),
+    ];
+    Asset::script("script", &format!("'use strict';\n{{\n{}}}\n", parts.concat())).into()
+});
 
 /// An asset and its compressed contents.
 pub(crate) struct PackedAsset {

@@ -1,0 +1,124 @@
+// Loads pages, and puts their parts in place of the present ones.
+
+const ALL_PARTS = ['#top', '#banners', '#main', '#foot'];
+/** The parts that follow the filter while somebody types. */
+const FILTERED_PARTS = ['#problem', '#state', '#list', '.strip'];
+const TITLE_COUNT = /^\((\d+|\?)\)/;
+
+let loadCount = 0;
+let runningLoad;
+let isRefreshDue = false;
+/** Whether the list is the short one that is shown while somebody types. */
+let isBrief = false;
+let lostSince;
+
+/** The newest request wins. `live` means that the reader has not asked for the page. */
+const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live = false } = {}) => {
+  const number = ++loadCount;
+  const until = force ? performance.now() : 0;
+  const controller = new AbortController();
+  runningLoad?.controller.abort();
+  runningLoad = { controller, startedAt: Date.now() };
+
+  try {
+    const headers = { accept: 'text/html' };
+    const response = await fetch(url, { signal: controller.signal, headers, ...options });
+    if (response.redirected && options.method) return location.assign(response.url);
+
+    const page = new DOMParser().parseFromString(await response.text(), 'text/html');
+    if (number !== loadCount) return;
+    if (!$('#main', page))
+      return showLost(`This node did not return a page (status ${response.status})`);
+
+    adopt(page, parts, until, live);
+    document.dispatchEvent(new CustomEvent('shown', { detail: String(url) }));
+  } catch (error) {
+    if (error.name !== 'AbortError') showLost();
+  } finally {
+    if (number === loadCount) {
+      runningLoad = undefined;
+      if (isRefreshDue) refresh();
+    }
+  }
+};
+
+const adopt = (page, parts, until, live) => {
+  clearLost();
+  readServerClock(page);
+  document.title = page.title || document.title;
+  document.body.dataset.versions = page.body.dataset.versions ?? '';
+
+  const show = (selectors) => {
+    for (const selector of selectors) {
+      const from = $(selector);
+      const to = $(selector, page);
+      if (from && to) morph(from, to.cloneNode(true), until);
+    }
+
+    showTimes();
+    fillInSettings();
+    countSelected();
+    awaitFlush();
+  };
+  const showAll = () => {
+    endHold(!parts.includes('#banners'));
+    show(parts);
+  };
+
+  if (live && isReading() && !isBrief) {
+    const hasList = parts.length > 2 && (hasSelection() || Boolean($('#list [data-key]')));
+    hold(page, hasList, showAll);
+    show(parts.filter((one) => one === '#top' || (one !== '#banners' && !hasList)));
+  } else {
+    showAll();
+  }
+  isBrief = !$('#top', page);
+};
+
+const visit = async (url) => {
+  history.pushState(null, '', url);
+  await load(url);
+  scrollTo({ top: 0, behavior: 'instant' });
+};
+
+const urlOf = (form, button) => {
+  const data = new FormData(form);
+  if (button?.name) data.append(button.name, button.value);
+
+  const url = new URL(form.action);
+  url.search = new URLSearchParams([...data].filter(([, value]) => value !== '')).toString();
+  return url;
+};
+
+const refresh = (live = true) => {
+  // A refresh would abort the running request, and in a storm no request would ever finish.
+  isRefreshDue = live && Boolean(runningLoad) && Date.now() - runningLoad.startedAt < 30000;
+  if (isRefreshDue) return;
+
+  // The result of a form has no address, so a refresh would lose it.
+  const frame = ['#top', '#banners'];
+  if ($('[data-form], [data-import], [data-settings], [data-take=ask], .trials'))
+    return load(location.href, { parts: frame, live });
+
+  const filter = $('[data-type]');
+  if (filter && filter.value !== filter.defaultValue)
+    return load(urlOf(filter.form), { parts: [...frame, ...FILTERED_PARTS], live });
+
+  return load(location.href, { live });
+};
+
+const showLost = (reason = 'No connection to this node') => {
+  lostSince ??= new Date(serverNow());
+  showHeld = undefined;
+  document.title = document.title.replace(TITLE_COUNT, '(?)');
+  if ($('#lost')) return;
+
+  const text = `${reason}. What you see is from ${exact(lostSince)}; trying again.`;
+  const banner = make('p', { id: 'lost', className: 'banner bad', role: 'alert' }, text);
+  $('#news').replaceChildren(banner);
+};
+
+const clearLost = () => {
+  lostSince = undefined;
+  $('#lost')?.remove();
+};
