@@ -46,9 +46,9 @@ async function tenAlertsFit(t) {
   const page = await t.page({ ...SCREEN, script: false });
   await eventually('all are delivered', async () => {
     await page.goto(base);
-    return (await state(page)).includes('Nothing due is undelivered; 1 muted, 0 waiting.');
+    return (await state(page)).includes('All due alerts are delivered; 1 muted, 0 waiting.');
   });
-  assert.match(await state(page), /10 critical\s+10 without owner\s+Last alerts /);
+  assert.match(await state(page), /10 alerts in 5 groups\s+10 critical\s+10 without owner\s+Last alerts /);
 
   const rows = await boxes(page);
   assert.equal(rows.filter(({ bottom, height }) => bottom <= 900 && height < 45).length, 10);
@@ -76,7 +76,7 @@ async function marksFollowInAHeldList(t, width, name, total) {
   assert.deepEqual(await violations(page), []);
 
   // A selection holds the list for any time.
-  await page.locator('.count').selectText();
+  await page.locator('.group h2').first().selectText();
   const before = await boxes(page);
   await post(base, [alert(name, { instance: 'db-2' })]);
 

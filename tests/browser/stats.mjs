@@ -63,8 +63,6 @@ await test(async (t) => {
   const answer = await page.goto(stats);
   assert.match(answer.headers()['content-security-policy'], /default-src 'none'.*frame-ancestors 'self'/);
   assert.equal(answer.headers().refresh, '2');
-  const tile = (title) => page.locator('.tile', { hasText: title }).locator('dd').first().textContent();
-  assert.equal(await tile('Nodes up'), '2 of 2');
   assert.equal(await page.locator('main > *').first().textContent(), 'Healthy: no problems found.');
   assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 failed requests in the last 5 minutes');
   for (const minutes of [5, 15, 60]) {
@@ -150,7 +148,7 @@ await test(async (t) => {
   assert.match(await press(page, 'Apply'), /Nothing was changed/);
   assert.equal(await act(page, 'n1', 'maint'), 'n1 is in maintenance.');
   assert.equal(await state('n1'), 'MAINT');
-  assert.equal(await tile('Nodes up'), '1 of 2');
+  assert.match(await servers(page).textContent(), /^1 of 2 nodes up/);
   assert.match(await act(page, 'n2', 'maint'), /refused/);
   assert.equal(await state('n2'), 'UP');
   assert.ok(await page.getByRole('checkbox', { name: 'n2', exact: true }).isChecked());

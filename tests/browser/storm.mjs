@@ -198,7 +198,7 @@ async function nightShiftAcknowledges(t) {
   assert.match(await page.locator('.alert .escalates').first().textContent(), /escalates to director in \d+ min/);
 
   await click('.overview a:has-text("zone=fra2")');
-  await sees('names', '.count:has-text("2000 alerts in 5 groups")');
+  await sees('names', '.total:has-text("2000 alerts in 5 groups")');
   await click('button:has-text("Acknowledge all 2000")');
   await sees('form', 'h1:has-text("Acknowledge these 2000 alerts?")');
   assert.match(await page.locator('#alerts').innerText(), /402\s×\sHostDown/);

@@ -127,7 +127,7 @@ async fn every_page_that_names_an_alert_names_its_cluster() {
 
     for (request, start, end) in [
         (get("/alerts"), r#"<div class="what">"#, "<details"),
-        (get("/alerts"), r#"<span class="place">"#, r#"<span class="lead""#),
+        (get("/alerts"), r#"<div class="named">"#, "</div>"),
         (get("/history"), r#"<tr><th scope="row">"#, "</th>"),
         (form(one.to_owned()), r#"name="scope" value="own""#, "</label>"),
         (form(format!("{one}&alert={other}")), r#"name="scope" value="own""#, "</label>"),
@@ -157,9 +157,9 @@ async fn one_alert_of_production_shows_among_many_of_staging() {
 
     let headings = texts(&list, r#"<div class="named">"#, &["</div>"]);
     let rows = texts(&history.body, r#"<tr><th scope="row">"#, &["</th>"]);
-    for shown in [headings.concat(), rows.concat()] {
-        assert!(shown.contains("cluster=prod, test"), "{shown}");
-    }
+    let heading = Vec::from_iter(headings[0].split_whitespace());
+    assert!(heading.ends_with(&["prod", "test"]), "{heading:?}");
+    assert!(rows.concat().contains("cluster=prod, test"), "{rows:?}");
     node.stop().await;
 }
 
@@ -171,7 +171,7 @@ async fn a_heading_admits_an_alert_without_an_environment() {
 
     let list = listing(&node, "/alerts", 2).await;
     let heading = texts(&list, r#"<div class="named">"#, &["</div>"]).concat();
-    assert!(heading.contains("cluster=test, other"), "{heading}");
+    assert!(Vec::from_iter(heading.split_whitespace()).ends_with(&["test", "other"]), "{heading}");
     node.stop().await;
 }
 

@@ -207,7 +207,7 @@ fn every_view_on_every_node_says_what_the_receiver_has_got() {
     check_report(topology.stats);
     let dashboard = http::get(topology.stats, "/stats").expect("the balancer responds").body;
     assert!(dashboard.contains("delivered to the fallback backup instead"), "{dashboard}");
-    assert!(!dashboard.contains("Nothing due"), "{dashboard}");
+    assert!(!dashboard.contains("All due alerts"), "{dashboard}");
 
     for line in ["replaced → fallback backup has 1 of 1 alert", "refused → no fallback; 1 alert"]
     {

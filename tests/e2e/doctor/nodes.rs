@@ -112,7 +112,7 @@ fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
 
     reload(&site, [&working, &working]);
     site.wait_healthy();
-    shows(site.stats, "/stats", ">Nothing due is undelivered; 0 muted, 1 waiting.<");
+    shows(site.stats, "/stats", ">All due alerts are delivered; 0 muted, 1 waiting.<");
     tile("Failing", 0);
 }
 

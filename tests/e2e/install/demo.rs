@@ -133,9 +133,8 @@ fn on_a_terminal_the_incident_is_running_and_messages_are_readable() {
     let mut demo =
         Process::start("demo", Command::new("script").args(["-qfec", &command, "/dev/null"]));
 
-    wait_for(&demo, 1, "to demo: [CRITICAL] HostDown: database, db-1, prod");
-    wait_for(&demo, 1, "    The replica has lost its primary");
-    wait_for(&demo, 1, "    - db-3, staging");
+    wait_for(&demo, 1, "to demo: [CRITICAL] HostDown: db-1, database, prod");
+    wait_for(&demo, 1, "    - db-3, staging: The replica db-3 receives no write-ahead log");
     wait_for(&demo, 1, "k 1: kill a node");
     wait_for_alerts(base, "active=false&inhibited=true", 2);
 
@@ -145,11 +144,14 @@ fn on_a_terminal_the_incident_is_running_and_messages_are_readable() {
     wait_for(&demo, 1, "to backup: [WARNING] DemoAlert");
     wait_for(&demo, 1, "    Receiver demo (webhook) failed");
 
-    eventually("the dashboard shows the dead node and the fallback", TIMEOUT, || {
+    let page = eventually("the dashboard shows the dead node and the fallback", TIMEOUT, || {
         let page = http::get(base + 4, "/stats").ok()?.body;
-        (page.contains("node1 has been down") && page.contains("delivered to the fallback backup"))
-            .then_some(())
+        (page.contains("<b>node1</b> down") && page.contains("delivered to the fallback backup"))
+            .then_some(page)
     });
+    let (_, main) = page.split_once("<main>").unwrap();
+    let (above_cards, _) = main.split_once("class=\"cards\"").unwrap();
+    assert_eq!(above_cards.matches("2 of 3").count(), 1, "{above_cards}");
     assert_eq!(count(&demo, "PostgresDown"), 0, "{:?}", demo.output());
 
     demo.write_line("q");

@@ -3,7 +3,7 @@
 use super::chart::{Chart, Share};
 use super::form::Forms;
 use super::format::{grouped, spoken};
-use super::summary::{Condition, together};
+use super::summary::Condition;
 use crate::backend::{AdminState, Backend, Server, ServerSnapshot};
 use crate::findings::{ObservedBackend, flow};
 use crate::operate::figures::rows::{Row, RowKind, STATUS_CLASSES, servers_of};
@@ -67,7 +67,7 @@ impl<'a> ShownBackend<'a> {
         let responses = STATUS_CLASSES.map(|class| (class, total.number(&format!("hrsp_{class}"))));
         Some(Self {
             observed,
-            counts: counts(backend, observed),
+            counts: counts(observed),
             cards,
             charts,
             responses: Share::all(&responses),
@@ -81,20 +81,16 @@ fn url(server: &Server) -> String {
     format!("{scheme}://{}{}", server.target().text, server.check.beside("/"))
 }
 
-fn counts(backend: &Backend, observed: &ObservedBackend) -> Vec<Fact> {
-    let (_, up) = together(&Condition::of_servers(backend));
-    let mut counts = vec![("Nodes up", format!("{up} of {}", backend.servers.len()))];
-
-    if observed.may_have_nodes() {
-        let values = match flow(&Vec::from_iter(observed.reports())) {
-            Some(flow) => {
-                [flow.firing, flow.pending, flow.failing].map(|n| grouped(&n.to_string()))
-            }
-            None => ["unknown"; 3].map(str::to_owned),
-        };
-        counts.extend(["Firing", "Pending", "Failing"].into_iter().zip(values));
+fn counts(observed: &ObservedBackend) -> Vec<Fact> {
+    if !observed.may_have_nodes() {
+        return Vec::new();
     }
-    counts
+
+    let values = match flow(&Vec::from_iter(observed.reports())) {
+        Some(flow) => [flow.firing, flow.pending, flow.failing].map(|n| grouped(&n.to_string())),
+        None => ["unknown"; 3].map(str::to_owned),
+    };
+    ["Firing", "Pending", "Failing"].into_iter().zip(values).collect()
 }
 
 fn facts(server: &Server, state: &ServerSnapshot, row: &Row, total: &Row) -> Vec<Fact> {

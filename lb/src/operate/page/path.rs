@@ -49,7 +49,7 @@ impl<'a> AlertPath<'a> {
         Some(Self {
             backend: &observed.name,
             senders: answers::arrival(&report, last_arrival, now),
-            last_alerts: arrivals::sentence(&report.members, now),
+            last_alerts: arrivals::short_sentence(&report.members, now),
             balancer: forwarding(backend),
             cluster: Answer { class, text: format!("{up} of {} up.", conditions.len()) },
             nodes: names.zip(conditions).collect(),

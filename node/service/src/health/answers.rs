@@ -81,7 +81,7 @@ pub fn delivery(report: &Report) -> Answer {
 
     let others = format!("{} muted, {} waiting", counts.muted, counts.waiting);
     match counts.due {
-        0 => Answer::new("up", format!("Nothing due is undelivered; {others}.")),
+        0 => Answer::new("up", format!("All due alerts are delivered; {others}.")),
         1 => Answer::new("off", format!("1 due alert is undelivered; {others}.")),
         due => Answer::new("off", format!("{due} due alerts are undelivered; {others}.")),
     }
@@ -128,7 +128,7 @@ mod tests {
     fn the_all_clear_counts_muted_and_waiting_alerts() {
         assert_eq!(
             delivery(&report(&[], 0)).text,
-            "Nothing due is undelivered; 2 muted, 3 waiting."
+            "All due alerts are delivered; 2 muted, 3 waiting."
         );
     }
 

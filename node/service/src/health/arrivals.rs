@@ -31,6 +31,20 @@ pub struct Arrival {
 /// The last arrival at any of the members, as plain text. `None` without members.
 #[must_use]
 pub fn sentence(members: &[Member], now: Timestamp) -> Option<String> {
+    compose(members, now, |at| format!("{} ago ({at:.0})", age(at, now)))
+}
+
+/// As [`sentence`], without the timestamp.
+#[must_use]
+pub fn short_sentence(members: &[Member], now: Timestamp) -> Option<String> {
+    compose(members, now, |at| format!("{} ago", age(at, now)))
+}
+
+fn compose(
+    members: &[Member],
+    now: Timestamp,
+    when: impl Fn(Timestamp) -> String,
+) -> Option<String> {
     if members.is_empty() {
         return None;
     }
@@ -41,8 +55,10 @@ pub fn sentence(members: &[Member], now: Timestamp) -> Option<String> {
     let unknown = Vec::from_iter(unknown.map(|member| member.display_name.as_str()));
 
     let text = match last {
-        Some(last) if unknown.is_empty() => last.describe(now),
-        Some(last) => format!("{}; unknown for {}", last.describe(now), listed(&unknown)),
+        Some(last) if unknown.is_empty() => last.describe(&when(last.at)),
+        Some(last) => {
+            format!("{}; unknown for {}", last.describe(&when(last.at)), listed(&unknown))
+        }
         None if unknown.is_empty() => {
             format!("none since {}; test alerts do not count", describe_start(members, now))
         }
@@ -56,9 +72,9 @@ pub fn sentence(members: &[Member], now: Timestamp) -> Option<String> {
 }
 
 impl Arrival {
-    fn describe(&self, now: Timestamp) -> String {
+    fn describe(&self, when: &str) -> String {
         let via = self.via.map(|proxy| format!(" via {proxy}")).unwrap_or_default();
-        format!("{} ago ({:.0}) from {}{via}", age(self.at, now), self.at, self.from)
+        format!("{when} from {}{via}", self.from)
     }
 }
 
@@ -122,6 +138,14 @@ mod tests {
             &[Some(posted_at(8)), Some(quiet_since(9))],
             "2m ago (2026-01-01T12:08:00Z) from 10.0.0.8; a node has restarted since",
         );
+    }
+
+    #[test]
+    fn the_short_sentence_has_no_timestamp() {
+        let member = Member { process: Some(posted_at(8)), ..Member::default() };
+
+        let text = short_sentence(&[member], time(10));
+        assert_eq!(text.as_deref(), Some("Last alerts: 2m ago from 10.0.0.8"));
     }
 
     #[test]

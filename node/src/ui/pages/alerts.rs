@@ -17,7 +17,7 @@ use tocsin_service::web::Body;
 use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::{AlertView, Target};
-use crate::message::{ENVIRONMENTS, UNKNOWN_RANK, severity_rank};
+use crate::message::{UNKNOWN_RANK, severity_rank};
 use crate::ui::parts::alert_line::{self, AlertLine};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
@@ -26,6 +26,7 @@ use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
 use crate::ui::parts::marks::{self, Mark};
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
+use crate::ui::parts::place::Badges;
 use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
 use crate::ui::parts::timeline::{LastEvent, last_events};
 use crate::ui::parts::when::When;
@@ -47,6 +48,9 @@ const BRIEF: Room = Room { groups: 16, rows: 16, rows_of_many: 6 };
 /// With more groups or alerts than these, groups are collapsed.
 const OPEN_GROUPS_MAX: usize = 12;
 const OPEN_ALERTS_MAX: usize = 40;
+
+/// From this number of alerts on, the labels that all share stand above the list.
+const SHARING_MIN: usize = 3;
 
 /// Labels of the overview, and the least share of each in percent.
 const OVERVIEW_MAX: usize = 8;
@@ -77,6 +81,8 @@ struct AlertsPage {
     names: Vec<String>,
     items: Vec<ListItem>,
     is_collapsed: bool,
+    /// The labels that all alerts share, and that rows would otherwise repeat.
+    above_list: Vec<Chip>,
     overview: Vec<CommonLabel>,
     /// Alerts that *Acknowledge all* covers.
     unacknowledged: usize,
@@ -179,12 +185,11 @@ struct ShownGroup {
     /// What else a collapsed group says: the first summary, after the names of its alerts unless
     /// the title has the name.
     lead: String,
-    /// What its first alerts are about, without the group's labels; the environments first.
+    /// What its first alerts are about, without the group's labels and the environments.
     place: Vec<Chip>,
     /// The group's labels, except for the alerts' name.
     chips: Vec<Chip>,
-    /// The environments in which its alerts differ, including alerts without a row.
-    environments: Vec<Chip>,
+    environments: Vec<Badges>,
     /// The other labels that all its alerts have.
     shared: Vec<Chip>,
     /// The worst severity and its rank.
@@ -227,8 +232,8 @@ impl ShownGroup {
         self.rows.iter().filter_map(|row| Some(row.escalation.as_ref()?.1)).min()
     }
 
-    fn line<'a>(&self, row: &'a AlertRow) -> AlertLine<'a> {
-        AlertLine::new(row, &self.labels)
+    fn line<'a>(&self, row: &'a AlertRow, above_list: &[Chip]) -> AlertLine<'a> {
+        AlertLine::new(row, &self.labels, above_list)
     }
 
     fn class(&self) -> &'static str {
@@ -247,13 +252,15 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     survey::sort(&mut survey.groups, params.sort);
     let groups = std::mem::take(&mut survey.groups);
     let group_count = groups.len();
-    let (groups, has_next) = shown(app, request, &params, &groups);
+    let (mut groups, has_next) = shown(app, request, &params, &groups);
     let turned = |page| AlertsParams { page, ..params.clone() }.link();
     let mut hidden = params.pairs();
     hidden.retain(|(name, _)| *name != "page");
     let counts = LabelCounts::of(app, if params.brief { &[] } else { &survey.listed });
     let (severities, labels) = (survey.severities(), counts.shares());
     let is_many = OPEN_ALERTS_MAX < survey.listed.len() || OPEN_GROUPS_MAX < group_count;
+    let is_collapsed = is_many && group_count > 1;
+    let above_list = move_above_list(&survey, &mut groups, is_collapsed);
     let names: BTreeSet<&str> = labels.iter().map(|(name, ..)| *name).collect();
     let is_searched = !params.brief && (!params.matchers.is_empty() || !params.words.is_empty());
     let is_unfound = is_searched && survey.active + survey.suppressed == 0;
@@ -298,8 +305,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
                 .map(|(name, value, _)| Matcher::equal(*name, *value).to_string())
                 .collect(),
             items: with_folded(&params, groups, if params.page == 0 { &severities } else { &[] }),
-            is_collapsed: is_many && group_count > 1,
-            overview: if is_many { overview(&params, &labels) } else { Vec::new() },
+            is_collapsed,
+            overview: if is_many { overview(&params, &labels, &above_list) } else { Vec::new() },
+            above_list,
             last_events: if is_unfound { ended() } else { Vec::new() },
             history,
             group_count,
@@ -317,6 +325,30 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             params,
         },
     )
+}
+
+/// Finds the badges and chips that all alerts share, including alerts on other pages, and takes
+/// them out of the groups' headings.
+fn move_above_list(survey: &Survey, groups: &mut [ShownGroup], is_collapsed: bool) -> Vec<Chip> {
+    if survey.total < SHARING_MIN {
+        return Vec::new();
+    }
+
+    let rows = groups.iter().flat_map(|group| group.rows.iter().map(|row| group.line(row, &[])));
+    let lines = Vec::from_iter(rows);
+    let is_shown = |chip: &Chip| {
+        lines.iter().any(|line| line.shows(chip))
+            || (is_collapsed && groups.iter().any(|group| group.place.contains(chip)))
+    };
+
+    let mut shared = labels::chips(survey.shared.iter().map(|(name, value)| (&**name, &**value)));
+    shared.retain(is_shown);
+
+    for group in groups {
+        group.place.retain(|chip| !shared.contains(chip));
+        group.environments.retain(|badges| !shared.contains(&badges.first[0]));
+    }
+    shared
 }
 
 /// Link to the same alerts in the API.
@@ -464,9 +496,7 @@ fn shown_group(
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(UNKNOWN_RANK);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
-    let environments = place::mixed_environments(&app.engine, &all);
-    let mut place = group_place(group, &rows, &shared);
-    place.retain(|chip| environments.iter().all(|mixed| mixed.name != chip.name));
+    let place = group_place(group, &rows, &shared);
 
     labels::tell_apart(&mut rows);
     let (title, lead) = heading(params, group, &rows);
@@ -477,7 +507,7 @@ fn shown_group(
         lead,
         place,
         chips,
-        environments,
+        environments: Badges::of(&app.engine, &all),
         shared,
         is_even: group.facts.iter().all(|fact| fact.rank == rank)
             && rows.iter().all(|row| row.severity == severity),
@@ -504,11 +534,8 @@ fn group_place(group: &SurveyGroup, rows: &[AlertRow], shared: &[Chip]) -> Vec<C
     let has_more = |name: &str| group.facts.len() > samples.len() && !is_shared(name);
 
     let chips = samples.iter().flat_map(|row| &row.place);
-    let mut place = place::joined(chips.filter(|chip| !group.labels.has(&chip.name)), has_more);
-
-    // A narrow page cuts the end.
-    place.sort_by_key(|chip| !ENVIRONMENTS.contains(&&*chip.name));
-    place
+    let chips = chips.filter(|chip| !group.labels.has(&chip.name) && !chip.is_environment());
+    place::joined(chips, has_more)
 }
 
 /// See [`ShownGroup::title`] and [`ShownGroup::lead`].
@@ -571,11 +598,17 @@ fn with_folded(
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// The labels that most of many alerts have, with their share in percent. Those of the filter and
-/// the severities are shown anyway.
-fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<CommonLabel> {
+/// The labels that most of many alerts have, with their share in percent. Those of the filter,
+/// those `above_list` and the severities are shown anyway.
+fn overview(
+    params: &AlertsParams,
+    labels: &[(&str, &str, usize)],
+    above_list: &[Chip],
+) -> Vec<CommonLabel> {
     let is_new = |name: &str, value: &str| {
-        name != "severity" && !params.matchers.contains(&Matcher::equal(name, value))
+        name != "severity"
+            && !params.matchers.contains(&Matcher::equal(name, value))
+            && above_list.iter().all(|chip| chip.name != name)
     };
     let shares = labels
         .iter()

@@ -3,7 +3,6 @@
 use tocsin_core::label::Labels;
 
 use super::labels::{AlertRow, Chip};
-use crate::message::ENVIRONMENTS;
 use crate::message::cut::TextLimit;
 
 /// The number of colours for environments in `alerts.css`.
@@ -13,8 +12,9 @@ const VISIBLE_TEXT: TextLimit = TextLimit::chars(100);
 
 pub(crate) struct AlertLine<'a> {
     pub(crate) environments: Vec<&'a Chip>,
-    /// What is failing, after the alert's name if the group's heading lacks that.
-    pub(crate) subject: String,
+    /// What is failing, after the alert's name if the group's heading lacks that. `None` if the
+    /// heading says everything.
+    pub(crate) subject: Option<String>,
     /// Further labels that name the alert, or tell it from the other rows.
     pub(crate) labels: Vec<&'a Chip>,
     pub(crate) text: &'a str,
@@ -24,10 +24,10 @@ pub(crate) struct AlertLine<'a> {
 }
 
 impl<'a> AlertLine<'a> {
-    /// `heading` has the group's labels.
-    pub(crate) fn new(row: &'a AlertRow, heading: &Labels) -> Self {
-        let (environments, mut labels): (Vec<_>, Vec<_>) =
-            row.place.iter().partition(|chip| ENVIRONMENTS.contains(&&*chip.name));
+    /// `heading` has the group's labels, and `above_list` those that stand above the list.
+    pub(crate) fn new(row: &'a AlertRow, heading: &Labels, above_list: &[Chip]) -> Self {
+        let (mut environments, mut labels): (Vec<_>, Vec<_>) =
+            row.place.iter().partition(|chip| chip.is_environment());
         let [text, folded_text] = match row.error() {
             Some(error) if error != row.summary => [error, &row.summary],
             _ => by_relevance(&row.summary, row.description(), &labels),
@@ -35,10 +35,11 @@ impl<'a> AlertLine<'a> {
 
         // Any other label may be a guess, whose value says nothing without its name.
         let position = labels.iter().position(|chip| row.subject.as_ref() == Some(&chip.name));
+        let is_named = !heading.get("alertname").is_empty();
         let subject = match position.map(|position| labels.remove(position)) {
-            Some(chip) if !heading.get("alertname").is_empty() => chip.value.clone(),
-            Some(chip) if !heading.has(&chip.name) => format!("{} {}", row.name, chip.value),
-            _ => row.name.clone(),
+            chip if is_named => chip.map(|chip| chip.value.clone()),
+            Some(chip) if !heading.has(&chip.name) => Some(format!("{} {}", row.name, chip.value)),
+            _ => Some(row.name.clone()),
         };
 
         let visible = VISIBLE_TEXT.prefix(text);
@@ -46,10 +47,18 @@ impl<'a> AlertLine<'a> {
             let is_shown = heading.has(&chip.name) || visible.contains(&chip.value);
             row.telling.contains(&chip.name) || !is_shown
         });
+        for chips in [&mut environments, &mut labels] {
+            chips.retain(|chip| !above_list.contains(chip));
+        }
 
         let is_folded = |chip: &&Chip| !labels.contains(chip) && !environments.contains(chip);
         let folded_labels = row.chips.iter().filter(is_folded).collect();
         Self { environments, subject, labels, text, folded_text, folded_labels }
+    }
+
+    /// Whether the closed row has this label as a badge or chip.
+    pub(crate) fn shows(&self, chip: &Chip) -> bool {
+        self.environments.contains(&chip) || self.labels.contains(&chip)
     }
 }
 

@@ -15,7 +15,8 @@ use crate::app::HttpRequest;
 use crate::engine::{AlertView, Handle};
 use crate::message::cut::is_blank;
 use crate::message::{
-    ERROR_NAME, INFO_RANK, RUNBOOK_NAMES, SUMMARY_NAMES, WARNING_RANK, is_internal, severity_rank,
+    ENVIRONMENTS, ERROR_NAME, INFO_RANK, RUNBOOK_NAMES, SUMMARY_NAMES, WARNING_RANK, is_internal,
+    severity_rank,
 };
 
 const CHIP_MAX_CHARS: usize = 500;
@@ -42,6 +43,10 @@ impl Chip {
             }
             None => Self::whole(name, value),
         }
+    }
+
+    pub(crate) fn is_environment(&self) -> bool {
+        ENVIRONMENTS.contains(&&*self.name)
     }
 
     /// The matcher that the button sends.

@@ -14,6 +14,8 @@ pub(crate) const SAMPLES_MAX: usize = 3;
 /// Environments that a row names.
 pub(crate) const ENVIRONMENTS_MAX: usize = 6;
 
+type Values = BTreeSet<String>;
+
 pub(crate) fn of_firing<'a>(view: &'a AlertView<'_>) -> Relevance<'a> {
     Relevance::of(view.alert.labels()).with_texts(view.alert.annotations())
 }
@@ -38,25 +40,59 @@ pub(crate) fn environment_of<'a>(
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// A chip for each environment label in which the alerts differ, with the label's first values.
-pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
-    let mut values = ENVIRONMENTS.map(|_| BTreeSet::<String>::new());
+/// The values that alerts have for each of [`ENVIRONMENTS`]. A missing label is an empty value.
+fn environment_values(engine: &Handle, alerts: &[Fingerprint]) -> [(&'static str, Values); 3] {
+    let mut found = ENVIRONMENTS.map(|name| (name, Values::new()));
+
     engine.each_stored(alerts, |alert| {
-        for (name, values) in ENVIRONMENTS.iter().zip(&mut values) {
+        for (name, values) in &mut found {
             let value = alert.label(name);
             if !values.contains(value) {
                 values.insert(value.to_owned());
             }
         }
     });
+    found
+}
 
-    let mixed = ENVIRONMENTS.into_iter().zip(values).filter(|(_, values)| values.len() > 1);
-    let chip = |(name, mut values): (&str, BTreeSet<String>)| {
+/// A chip for each environment label in which the alerts differ, with the label's first values.
+pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
+    let all = environment_values(engine, alerts).into_iter();
+
+    let chip = |(name, mut values): (&str, Values)| {
         // Production may be the one environment that has no label.
         let unlabelled = if values.remove("") { ", other" } else { "" };
         Chip::short(name, &(in_words(&values) + unlabelled))
     };
-    mixed.map(chip).collect()
+    all.filter(|(_, values)| values.len() > 1).map(chip).collect()
+}
+
+/// The values of one environment label among a group's alerts.
+pub(crate) struct Badges {
+    pub(crate) first: Vec<Chip>,
+    /// Such as `2 more`, or `other` for alerts without the label. Empty if `first` has all values.
+    pub(crate) rest: String,
+}
+
+impl Badges {
+    /// Includes the alerts that have no row.
+    pub(crate) fn of(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Self> {
+        let badges = environment_values(engine, alerts).map(|(name, mut values)| {
+            let other = values.remove("").then(|| "other".to_owned());
+            let first = values.iter().take(ENVIRONMENTS_MAX).map(|value| Chip::short(name, value));
+
+            let hidden = values.len().saturating_sub(ENVIRONMENTS_MAX);
+            let more = (hidden > 0).then(|| format!("{hidden} more"));
+            let rest = Vec::from_iter(more.into_iter().chain(other)).join(", ");
+            Self { first: first.collect(), rest }
+        });
+
+        badges.into_iter().filter(|one| !one.first.is_empty()).collect()
+    }
+
+    pub(crate) fn is_mixed(&self) -> bool {
+        self.first.len() > 1 || !self.rest.is_empty()
+    }
 }
 
 /// Lists results of [`environment_of`].

@@ -163,6 +163,8 @@ pub(crate) struct Survey {
     pub(crate) muted: usize,
     /// Acknowledged, silenced, inhibited or muted.
     pub(crate) suppressed: usize,
+    /// The labels that all alerts of `total` have.
+    pub(crate) shared: Vec<(String, String)>,
     /// Alerts in the groups.
     pub(crate) listed: Vec<Fingerprint>,
     severities: HashMap<String, Severity>,
@@ -329,6 +331,12 @@ impl Survey {
         });
         let (rank, is_folded) =
             (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
+
+        if self.total == 0 {
+            let labels = view.alert.labels();
+            self.shared.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        self.shared.retain(|(name, value)| view.alert.label(name) == value);
 
         self.total += 1;
         self.unacknowledged +=
