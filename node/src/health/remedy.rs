@@ -9,7 +9,11 @@ const PROXY: &str = "Check `proxy_url` and its credentials, and that the proxy a
     this host. `no_proxy` exempts a host.";
 const TLS: &str = "Correct `tls_config`: `ca_file` for a private authority, `server_name` for \
     another name, `cert_file` if the server asks for one. Check that the port uses TLS.";
-const LOGIN: &str = "Renew the receiver's key or token, or the credentials in `http_config`.";
+const LOGIN: &str =
+    "Renew the receiver's key or token, its webhook's URL, or the credentials in `http_config`.";
+const TELEGRAM_TOKEN: &str = "Correct `bot_token`, or get a new token from Telegram's BotFather.";
+const TELEGRAM_CHAT: &str = "Correct `chat_id`, which begins with -100 for a channel or a \
+    supergroup. The bot must be a member of the chat, and be allowed to post there.";
 const SMTP_LOGIN: &str =
     "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.";
 const SMTP_TOKEN: &str = "Correct or renew the user's OAuth2 settings in the file of \
@@ -26,7 +30,18 @@ const SERVICE: &str = "Check the service behind the receiver. A slow one needs a
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 23] = [
+const BY_TEXT: [(&[&str], &str); 25] = [
+    (&["telegram: unauthorized", "telegram: not found"], TELEGRAM_TOKEN),
+    (
+        &[
+            "telegram: forbidden",
+            "telegram: bad request: chat",
+            "telegram: bad request: group chat",
+            "telegram: bad request: need administrator rights",
+            "telegram: bad request: not enough rights",
+        ],
+        TELEGRAM_CHAT,
+    ),
     (
         &["no address in"],
         "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
@@ -178,6 +193,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn refusals_of_telegram_name_the_chat_or_the_token() {
+        let config = "telegram_configs: [{api_url: URL, bot_token: '123:abc', chat_id: 1}]";
+
+        for (status, description, expected) in [
+            (400, "Bad Request: chat not found", TELEGRAM_CHAT),
+            (400, "Bad Request: group chat was upgraded to a supergroup chat", TELEGRAM_CHAT),
+            (400, "Bad Request: not enough rights to send text messages", TELEGRAM_CHAT),
+            (403, "Forbidden: bot was kicked from the group chat", TELEGRAM_CHAT),
+            (401, "Unauthorized", TELEGRAM_TOKEN),
+            (404, "Not Found", TELEGRAM_TOKEN),
+            (429, "Too Many Requests: retry after 5", RATE_LIMIT),
+        ] {
+            let body = format!(
+                r#"{{"ok": false, "error_code": {status}, "description": "{description}"}}"#
+            );
+            let server = Server::start([Reply::json(status, &body)]);
+
+            assert_eq!(remedy(server.notifier(config), false).await, expected, "{description}");
+        }
+    }
+
+    #[tokio::test]
     async fn errors_name_their_settings() {
         let mail = |to| {
             format!("email_configs: [{{to: '{to}', from: a@x.org, smarthost: '127.0.0.1:1'}}]")
@@ -205,6 +242,7 @@ mod tests {
             ("XOAUTH2 auth: oauth2 token: unexpected status code 401", "smtp-oauth2-file"),
             ("XOAUTH2 auth: 535 5.7.3 Authentication unsuccessful", "smtp-oauth2-file"),
             ("connection refused: a loopback address is the container itself", "other container"),
+            ("unexpected status code 403: invalid_token", "webhook's URL"),
             ("unexpected status code 413", "`max_alerts`"),
             ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),
