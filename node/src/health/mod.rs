@@ -9,6 +9,7 @@ mod flags;
 mod local;
 mod losses;
 mod members;
+mod origin;
 mod receivers;
 mod remedy;
 pub(crate) mod wording;
@@ -35,6 +36,7 @@ pub use flags::is_flag_declared;
 use local::LocalState;
 use members::{Node, PeerReport};
 pub(crate) use members::{called, clock_offset_ms};
+use origin::RefusedOrigin;
 pub(crate) use receivers::{Failures, cause};
 
 /// How often [`Health::publish`] must be called.
@@ -66,6 +68,7 @@ pub(crate) struct Health {
     backlog: Mutex<Option<CachedBacklog>>,
     arrivals: Mutex<Arrivals>,
     refusals: Refusals,
+    refused_origin: Mutex<Option<RefusedOrigin>>,
     /// See [`PeerReport::logins_digest`].
     logins_digest: Mutex<Option<u64>>,
     /// Since when some peer has been unreachable in either direction.
@@ -96,6 +99,7 @@ impl Health {
             backlog: Mutex::default(),
             arrivals: Mutex::default(),
             refusals: Refusals::default(),
+            refused_origin: Mutex::default(),
             logins_digest: Mutex::default(),
             disconnected_since: Mutex::default(),
         }
@@ -164,6 +168,11 @@ impl Health {
     /// Notes a refused post of alerts.
     pub(crate) fn record_refusal(&self, status: u16, sender: IpAddr, error: &str) {
         self.refusals.record(status, sender, error, self.engine.now());
+    }
+
+    /// Notes a write that was refused because of the page that it came from.
+    pub(crate) fn record_refused_origin(&self, origin: &str) {
+        *self.refused_origin.lock() = Some(RefusedOrigin::new(origin, self.engine.now()));
     }
 
     pub(crate) fn set_balancer_findings(&self, balancer: IpAddr, findings: Vec<Finding>) {
@@ -276,6 +285,9 @@ impl Health {
         }
         own.extend(self.engine.losses().iter().map(losses::finding));
         own.extend(self.connection_findings(view, facts));
+        own.extend(
+            self.refused_origin.lock().iter().filter_map(|one| one.finding(self.engine.now())),
+        );
         let variables = &self.engine.config().expanded;
         let host = HostState::observe().with_paths(|path| variables.without_values(path, None));
         own.extend(host.findings(&name));

@@ -37,6 +37,10 @@ pub(super) fn refuse(web: &Web, head: &request::Parts) -> Option<Response<Body>>
     }
     let writes = !matches!(head.method, Method::GET | Method::HEAD);
     (writes && is_foreign).then(|| {
+        if !origin.is_empty() {
+            web.app.health.record_refused_origin(origin);
+        }
+
         let text =
             "requests from pages of other sites are refused, see --web.cors.origin\nIf this is the \
              node's own page behind a proxy, make the proxy forward the Host header (nginx: \

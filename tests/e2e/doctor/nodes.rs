@@ -237,3 +237,26 @@ fn differing_logins_are_a_warning_whatever_their_order_and_salt() {
         site.write(file, original);
     }
 }
+
+#[test]
+fn a_refused_write_of_another_website_is_a_note_on_every_node() {
+    let mut site = Site::new(2);
+    site.start();
+    site.wait_healthy();
+    let [asked, other] = [0, 1].map(|index| site.nodes[index].port);
+
+    for (method, origin, status) in
+        [("POST", "http://karma.example:8080", 403), ("GET", "http://reader.example", 200)]
+    {
+        let response = http::request(asked, method, "/api/v2/silences", &[("Origin", origin)], "");
+        assert_eq!(response.expect("responds").status, status);
+    }
+
+    for port in [asked, other, site.stats] {
+        site.finds(port, "origin_refused", "http://karma.example:8080");
+    }
+    site.wait_healthy();
+
+    shows(other, "/status", "allow only an origin that you know");
+    assert!(!http::get(other, "/alerts").expect("responds").body.contains("karma.example"));
+}

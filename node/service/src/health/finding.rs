@@ -91,6 +91,7 @@ codes! {
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
     HistoryFull = "history_full", Note, "New alerts get no history.";
+    OriginRefused = "origin_refused", Note, "A write from another website was refused.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
     FileHangs = "file_hangs", Warning, "Access to a file hangs.";

@@ -19,7 +19,10 @@ pub(crate) struct Banner {
     pub(crate) to: String,
 }
 
-pub(crate) fn banners(mut findings: Vec<Finding>) -> Vec<Banner> {
+/// Any website can cause the note about a refused origin, so only the status page has that note.
+pub(crate) fn banners(mut findings: Vec<Finding>, is_status_page: bool) -> Vec<Banner> {
+    findings.retain(|finding| is_status_page || !finding.is(Code::OriginRefused));
+
     let banner = |finding: Finding| Banner {
         kind: if finding.severity == Severity::Error { "bad" } else { "odd" },
         since: finding.since.as_ref().and_then(|since| since.parse().ok()).map(When::moment),

@@ -80,7 +80,7 @@ impl Frame {
             js: &SCRIPT.plain.name,
             health,
             peers,
-            banners: banners(report.findings.clone()),
+            banners: banners(report.findings.clone(), section == "status"),
             report,
             left_out: request.query.last("left_out").parse().unwrap_or(0),
             now: When::moment(request.now),
