@@ -579,6 +579,19 @@ mod tests {
     }
 
     #[test]
+    fn a_short_timeout_without_a_unit_is_converted_with_a_remark() {
+        for (time, has_remark) in [("60", true), ("999", true), ("1000", false), ("60ms", false)] {
+            let text = format!("listen l\n bind :1\n timeout server {time}\n server a am:1\n");
+            let converted = convert(&text);
+            let remark = converted.left.iter().find(|line| line.why.contains("milliseconds"));
+
+            assert_eq!(remark.map(|line| line.number), has_remark.then_some(3), "{time}");
+            assert!(converted.yaml.contains(&format!("server: {time}")), "{}", converted.yaml);
+            assert!(!converted.changes_traffic(), "{:?}", converted.left);
+        }
+    }
+
+    #[test]
     fn a_listen_section_without_servers_is_not_called_a_frontend() {
         let text = "listen empty\n bind :2\nlisten l\n bind :1\n server a am:1\n";
         left(text, "the section has no usable server", LeftKind::Operation);

@@ -384,11 +384,19 @@ impl Proxy {
             }
             _ => return traffic("this timeout is unknown; correct its name, or remove the line"),
         };
+        let may_mean_seconds = time.parse::<u64>().is_ok_and(|number| (1..1000).contains(&number));
         let time = duration(time, "ms")?;
         self.timeouts.retain(|(k, _)| *k != key);
         // There a 0 is no limit for these, and for the others as if the line were not there.
         if matches!(key, "client" | "connect" | "server") || !is_zero(&time) {
             self.timeouts.push((key, time));
+        }
+
+        if may_mean_seconds {
+            return adapted(
+                "a timeout without a unit counts milliseconds, as in HAProxy; if you mean seconds, \
+                 correct the value in the result",
+            );
         }
         Ok(())
     }
