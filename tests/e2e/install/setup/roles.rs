@@ -27,6 +27,15 @@ fn only_a_balancer_or_a_lone_node_is_advised_as_the_target() {
 }
 
 #[test]
+fn a_rerun_on_a_balancer_advises_no_target() {
+    let host = Host::debian();
+    host.succeeds(&BALANCER);
+
+    let said = host.succeeds(&["lb", "--peers", "203.0.113.10,203.0.113.12"]);
+    assert!(said.contains("Done.") && !said.contains("prometheus.yml"), "{said}");
+}
+
+#[test]
 fn a_node_without_clustering_is_advised_as_the_target() {
     let host = Host::debian();
     host.put(FLAGS_FILE, "ARGS=\"--cluster.listen-address=\"\n");
