@@ -40,6 +40,13 @@ pub(super) fn text(found: &Found) -> String {
             "On all nodes: systemctl disable --now tocsin-node".to_owned(),
             format!("Keep the silences: cp /var/lib/tocsin/silences /var/lib/tocsin/nflog {state}"),
             format!("Let Alertmanager read them: chown -R --reference={state} {state}"),
+            "If the nodes have passwords or tokens: Alertmanager has no roles, so first delete \
+             read-only users and the key read_only_users from web.yml. Give each client with a \
+             token a password instead"
+                .to_owned(),
+            "Keep TLS and passwords: copy web.yml, its certificate and its key to where \
+             Alertmanager can read them, correct the paths, and start it with --web.config.file"
+                .to_owned(),
             format!("Start Alertmanager: systemctl enable --now {unit}"),
             "Acknowledgements are now plain silences. Expire those whose comment begins with \
              \"I'm on it\", or they also mute the next outage"
@@ -73,6 +80,11 @@ pub(super) fn text(found: &Found) -> String {
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));
     }
 
+    back.push(
+        "In prometheus.yml, remove Tocsin's packaged rules and the job tocsin-lb, or \
+         TocsinBalancerDown pages"
+            .to_owned(),
+    );
     switch.push("Check the result: tocsin doctor".to_owned());
     format!(
         "To switch to Tocsin, follow these steps in order:\n{}To roll back:\n{}",
@@ -95,6 +107,20 @@ fn numbered(steps: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_way_back_secures_alertmanager_before_it_starts() {
+        let mut found = Found::default();
+        found.config = Some("/etc/prometheus/alertmanager.yml".into());
+        found.state = Some("/var/lib/prometheus/alertmanager".into());
+
+        let text = text(&found);
+        let (_, back) = text.split_once("To roll back").unwrap();
+        let steps =
+            ["read-only users", "--web.config.file", "Start Alertmanager", "packaged rules"];
+
+        assert!(steps.map(|step| back.find(step).expect(step)).is_sorted(), "{back}");
+    }
 
     #[test]
     fn only_a_low_port_that_the_node_binds_needs_a_step() {

@@ -40,7 +40,10 @@
       ansible.builtin.debug:
         msg:
           - List every Alertmanager as a target in Prometheus, instead of the balancer.
-          - Alertmanager uses its old configuration. Copy over any changes made since the migration.
+          - Remove Tocsin's packaged rules and the job tocsin-lb, or TocsinBalancerDown pages.
+          - >-
+            Alertmanager uses its old configuration. Copy over any changes made since the migration,
+            above all TLS and passwords; see "Go back to Alertmanager" in the manual.
           - >-
             Acknowledgements are now plain silences. Expire those whose comment begins with
             "I'm on it", or they also mute the next outage.
