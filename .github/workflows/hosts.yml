@@ -32,8 +32,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        level: [roots, container, hosts, two-balancers, migration, services, rpm, upgrade, ansible,
-          ansible-migration]
+        level: [roots, container, hosts, secure, two-balancers, migration, services, rpm, upgrade,
+          ansible, ansible-migration]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
