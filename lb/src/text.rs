@@ -1,4 +1,4 @@
-//! Numbers, JSON strings and HTML as text.
+//! Numbers and JSON strings as text.
 
 /// Appends a number in decimal.
 pub(crate) fn push_int(out: &mut Vec<u8>, mut n: u64) {

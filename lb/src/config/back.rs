@@ -50,7 +50,7 @@ pub struct BackendOptions {
 }
 
 impl BackendOptions {
-    /// The guide's backend under the name `name`, without servers.
+    /// A backend with the default settings, and without servers.
     pub fn named(name: &str) -> Self {
         BackendOptions {
             name: name.to_owned(),

@@ -47,7 +47,7 @@ pub struct FrontendOptions {
 }
 
 impl FrontendOptions {
-    /// The guide's frontend under the name `name`.
+    /// A frontend with the default settings.
     pub fn named(name: &str) -> Self {
         FrontendOptions {
             name: name.to_owned(),

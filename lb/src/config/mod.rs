@@ -54,7 +54,7 @@ pub struct Config {
 }
 
 impl Default for Config {
-    /// The guide's set-up without servers.
+    /// The default settings, without servers.
     fn default() -> Self {
         Config {
             global: Global::default(),
