@@ -1,4 +1,6 @@
 //! Reads the cluster's secret or certificates, at the start and whenever their files change.
+//!
+//! The files are polled. The cluster's keyring swaps the credentials, and has connections reopened.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,7 @@
 //! A node's default paths in the container image, which replaces both Alertmanager's image and the
 //! image of release 1.1.0.
+//!
+//! `backup` and `restore` use the same paths.
 
 use std::path::Path;
 

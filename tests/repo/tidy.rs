@@ -67,6 +67,21 @@ fn dependencies_point_downward_only() {
     }
 }
 
+#[test]
+fn every_path_in_the_architecture_opens_as_written() {
+    let text = std::fs::read_to_string(root().join("ARCHITECTURE.md")).expect("readable");
+
+    let is_source =
+        |word: &str| [".rs", ".py", ".css", ".js"].iter().any(|end| word.ends_with(end));
+    let code = text.split('`').skip(1).step_by(2).filter_map(|code| code.split(' ').next());
+    let named = code.filter(|word| word.contains('/') || is_source(word));
+    let linked = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+
+    let paths = Vec::from_iter(named.chain(linked));
+    let missing = Vec::from_iter(paths.iter().filter(|path| !root().join(path).exists()));
+    assert!(paths.len() > 100 && missing.is_empty(), "of {} paths: {missing:?}", paths.len());
+}
+
 /// The folders of a crate, the lowest floor first.
 type Floors = &'static [&'static [&'static str]];
 

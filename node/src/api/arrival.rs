@@ -1,4 +1,7 @@
 //! Which posts count as an arrival of alerts, and who sent them.
+//!
+//! Each node's last arrival travels in its health report, and `tocsin_service::health::arrivals`
+//! writes the sentence.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,4 +1,6 @@
 //! Decides which errors of an attempt a secret file may have caused.
+//!
+//! Such an error is retried, because the file may be in the middle of a rotation.
 
 use std::cell::Cell;
 

@@ -2,6 +2,9 @@
 //!
 //! Upstream shows the configuration with defaults and inherited values, in a fixed order and without
 //! empty ones. Keys are read here in that order, so that one list of keys serves both.
+//!
+//! Keys that no code has read are errors. Warnings arise where a key is read, in the `lint` modules
+//! of matchers and templates, and from the trial rendering in `config::template_check`.
 
 pub(crate) mod file;
 pub(crate) mod global;

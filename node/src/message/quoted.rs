@@ -1,4 +1,7 @@
 //! Finds the labels whose values an alert's summary or description quotes.
+//!
+//! These labels rank first, but only for display. A timeline stores their indexes in an optional
+//! field.
 
 use std::cmp::Reverse;
 use std::ops::Range;

@@ -3,6 +3,9 @@
 //!
 //! A team whose file is broken keeps its last valid version. `check` reads one file, `choice`
 //! selects each team's version, `merge` joins them, and `copies` keeps the versions in use across restarts.
+//!
+//! The copies are in `teams.json` in the data directory. That file is local, and no part of the
+//! storage format.
 
 mod check;
 mod choice;

@@ -1,4 +1,6 @@
 //! The alerts that a node knows: those that fire, and those that only the history remembers.
+//!
+//! Silence previews run one at a time, and match copies of the history's labels outside all locks.
 
 use std::time::Duration;
 

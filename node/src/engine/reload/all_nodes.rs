@@ -5,6 +5,9 @@
 //! | `ask/STEP-ID` | the node that got the command | which nodes are to `check` their files, or to `load` them |
 //! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
 //! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
+//!
+//! A reload returns once the configuration is rehearsed, and the peers have confirmed the node's
+//! findings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

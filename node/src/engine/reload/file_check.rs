@@ -1,4 +1,6 @@
 //! Finds what is wrong with this node's files before a restart or a notification depends on them.
+//!
+//! Files and disk space are checked in the background, so a health report never waits for the host.
 
 use std::path::Path;
 use std::sync::Arc;

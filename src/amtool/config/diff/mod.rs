@@ -1,4 +1,7 @@
 //! `amtool config routes diff`: which known alerts another configuration would route differently.
+//!
+//! The comparison runs in amtool, with the node's routing code. Both sides are read from the masked
+//! text that a server shows.
 
 mod alerts;
 mod changes;
