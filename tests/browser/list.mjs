@@ -131,6 +131,23 @@ async function aLongTextGetsTwoLinesAndOpens(t) {
   await t.close(page);
 }
 
+async function aHeldListStrikesWhatIsNoLongerShared(t) {
+  const hosts = ['db-1', 'db-2', 'db-3'].map((instance) => alert('Shared', { instance }));
+  await post(base, hosts);
+
+  const page = await t.page();
+  await eventually('the cluster is shared', async () => {
+    await page.goto(`${base}/alerts?filter=alertname%3DShared`);
+    return (await page.locator('.all-share:has-text("prod")').count()) === 1;
+  });
+  assert.deepEqual(await violations(page), []);
+
+  await page.locator('.group h2').selectText();
+  await post(base, [alert('Shared', { cluster: 'dev' })]);
+  await page.locator('.all-share[data-gone]').waitFor();
+  await t.close(page);
+}
+
 await test(async (t) => {
   await anEmptyPageIsNotCalm(t);
   await aHiddenTabCounts(t);
@@ -140,4 +157,5 @@ await test(async (t) => {
   await aHangingRequestEndsTheAllClear(t);
   await historyKeepsTheZone(t);
   await aLongTextGetsTwoLinesAndOpens(t);
+  await aHeldListStrikesWhatIsNoLongerShared(t);
 });

@@ -6,12 +6,14 @@ use super::cut::{TextLimit, one_line, short_line};
 use super::differences::{own_labels, relevance, shared_labels};
 use super::labels::is_opaque;
 use super::naming::naming;
-use super::problems::description;
+use super::problems::{LINES_MAX, description};
 use super::{Alert, Kv, is_internal};
 
 const NAME_MAX_CHARS: usize = 200;
 /// Names in one line, such as that of the resolved alerts.
 const LISTED_MAX: usize = 3;
+/// A name with this many parts lists no further missing labels.
+const PARTS_MAX: usize = 10;
 const SEPARATOR: &str = ", ";
 
 /// Gives each alert of a message one name, such as `db-8, /var, prod`.
@@ -68,14 +70,15 @@ impl<'a> Names<'a> {
     }
 
     /// An alert without a text of its own is described only by its labels, so its name also has
-    /// all further labels that are not shared.
-    fn describe(&self, alert: &Alert) -> String {
+    /// all further labels that are not shared. A storm has no line for each alert, and short names.
+    fn describe(&self, alert: &'a Alert) -> String {
         let (labels, mut parts): (Vec<_>, Vec<_>) = self.telling_parts(alert).into_iter().unzip();
         let separators = SEPARATOR.repeat(parts.len());
         let room = TextLimit::chars(NAME_MAX_CHARS).after(&separators);
         room.share_by(parts.iter_mut(), TextLimit::cut_middle);
 
-        if self.is_text_shared || description(alert).is_none() {
+        let lacks_text = self.is_text_shared || description(alert).is_none();
+        if lacks_text && self.alerts.len() <= LINES_MAX {
             let own = own_labels(alert, &self.shared);
             let others = relevance(alert).sorted().into_iter();
             let others = others.filter(|label| own.contains(label) && !labels.contains(&label.0));
@@ -90,7 +93,7 @@ impl<'a> Names<'a> {
     }
 
     /// The labels that say what is failing or tell the alert from another, with uncut texts.
-    fn telling_parts<'b>(&self, alert: &'b Alert) -> Vec<(&'b str, String)> {
+    fn telling_parts(&self, alert: &'a Alert) -> Vec<(&'a str, String)> {
         let relevance = relevance(alert);
         let own = own_labels(alert, &self.shared);
         let if_own = |wanted| {
@@ -108,19 +111,38 @@ impl<'a> Names<'a> {
         }
         parts.extend(if_own("severity"));
 
+        let looks_alike = |other: &Alert, parts: &[(&str, String)]| {
+            parts.iter().all(|(shown, _)| other.labels.get(shown) == alert.labels.get(shown))
+        };
+
         for (name, value) in relevance.sorted() {
-            let looks_alike = |other: &Alert| {
-                parts.iter().all(|(shown, _)| other.labels.get(shown) == alert.labels.get(shown))
-            };
             let mut others = self.alerts.iter();
-            let tells_apart = others.any(|one| looks_alike(one) && one.labels.get(name) != value);
+            let tells_apart =
+                others.any(|one| looks_alike(one, &parts) && one.labels.get(name) != value);
 
             if tells_apart && !is_internal(name) {
                 parts.push((name, one_line(&format!("{name}={value}"))));
             }
         }
+
+        // Production may be the one environment that has no label.
+        for other in self.alerts {
+            if parts.len() < PARTS_MAX
+                && looks_alike(other, &parts)
+                && let Some(name) = missing_label(alert, other)
+            {
+                parts.push((name, one_line(&format!("without {name}"))));
+            }
+        }
         parts
     }
+}
+
+/// The most relevant label of `other` that `alert` lacks.
+fn missing_label<'a>(alert: &Alert, other: &'a Alert) -> Option<&'a str> {
+    let mut names = relevance(other).sorted().into_iter().map(|(name, _)| name);
+
+    names.find(|name| !alert.labels.has(name) && !is_internal(name))
 }
 
 #[cfg(test)]
@@ -159,6 +181,23 @@ mod tests {
         let alerts = urls.each_ref().map(|url| alert([("instance", url.as_str())]));
 
         assert_eq!(names(&alerts), urls);
+    }
+
+    #[test]
+    fn a_missing_label_tells_an_alert_apart() {
+        let unlabelled = [("instance", "db-1")];
+        let staging = [("instance", "db-1"), ("env", "staging")];
+        let alerts = [alert(unlabelled), alert(staging), alert([("instance", "db-2")])];
+
+        assert_eq!(names(&alerts), ["db-1, without env", "db-1, staging", "db-2"]);
+    }
+
+    #[test]
+    fn the_names_of_a_storm_have_only_telling_labels() {
+        let hosts = Vec::from_iter((0..=LINES_MAX).map(|number| format!("db-{number}")));
+        let alerts = hosts.iter().map(|host| alert([("host", &**host), ("prometheus", host)]));
+
+        assert_eq!(names(&Vec::from_iter(alerts)), hosts);
     }
 
     #[test]

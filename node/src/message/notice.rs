@@ -117,8 +117,9 @@ impl Data {
 
     /// Only for readable texts. The notice claims no failure, because scripts recover by expiry.
     pub(super) fn expiry_notice(&self) -> Option<Notice> {
-        let resolved = self.with_status(AlertStatus::Resolved);
-        let expired = resolved.filter(|one| self.situation.expired.contains(&one.fingerprint));
+        // A catch-up has the status firing, and may have expired too.
+        let alerts = self.alerts.iter();
+        let expired = alerts.filter(|one| self.situation.expired.contains(&one.fingerprint));
 
         let text = match (expired.count(), self.alerts.len()) {
             (0, _) => return None,

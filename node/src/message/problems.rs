@@ -5,7 +5,7 @@ use super::distinct_names::Names;
 use super::{Alert, Kv, differences, is_internal, is_web};
 
 /// Up to this many alerts get a line each. More are summarised by label.
-const LINES_MAX: usize = 10;
+pub(super) const LINES_MAX: usize = 10;
 /// Distinct texts in the summary of a large group.
 const TEXTS_MAX: usize = 3;
 /// The texts of a message share this length, but the text of a line gets at least the second.

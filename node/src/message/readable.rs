@@ -108,9 +108,10 @@ impl Readable {
         &self.links.main
     }
 
-    /// The title and what is wrong, for services that show one line.
+    /// The title, the notices and what is wrong, for services that show one line.
     pub(crate) fn line(&self) -> String {
-        let parts = [Some(&self.title), self.news.as_ref(), self.gist.as_ref()];
+        let notice = Some(&self.notice_beside_title).filter(|notice| !notice.is_empty());
+        let parts = [Some(&self.title), notice, self.news.as_ref(), self.gist.as_ref()];
         Vec::from_iter(parts.into_iter().flatten().map(String::as_str)).join(" | ")
     }
 
@@ -224,7 +225,7 @@ pub(crate) fn time_of_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{AlertStatus, Dialect, Group, Situation};
+    use crate::message::{ALREADY_RESOLVED, AlertStatus, Dialect, Group, Situation};
 
     fn disk(host: usize, is_resolved: bool) -> Alert {
         let node = format!("worker-{host:02}");
@@ -467,7 +468,7 @@ mod tests {
         check_lines(&[("shard=1", "Slow"), ("shard=2", "")], &["- shard=1: Slow", "- shard=2"]);
         check_lines(
             &[("host=db prometheus=p1", "Slow"), ("host=db", "Gone")],
-            &["- prometheus=p1: Slow", "- no further labels: Gone"],
+            &["- prometheus=p1: Slow", "- without prometheus: Gone"],
         );
     }
 
@@ -519,6 +520,19 @@ mod tests {
         assert_eq!(notice(1, 1), "ended because its source stopped sending it");
         assert_eq!(notice(3, 1), "1 of 3 ended because its source stopped sending it");
         assert_eq!(notice(3, 2), "2 of 3 ended because their source stopped sending them");
+    }
+
+    #[test]
+    fn the_line_of_an_expired_catch_up_claims_no_recovery() {
+        let mut alert = disk(1, false);
+        alert.annotations = [(ALREADY_RESOLVED, "2026-03-02T03:24:00Z")].into_iter().collect();
+        let expired = [alert.fingerprint.clone()].into();
+
+        let mut data = Data::new(&Group::default(), vec![alert], "");
+        data.situation = Situation { expired, ..Situation::default() }.into();
+
+        let line = read(&data).line();
+        assert!(line.contains("[already resolved] | ended because its source stopped"), "{line}");
     }
 
     #[test]

@@ -56,8 +56,12 @@ fn the_error_of_a_query_displaces_the_rules_texts() {
     failed["annotations"]["summary"] = "Orders fail on shop-1.".into();
     failed["annotations"]["Error"] = "connection refused".into();
 
-    let row = &rows(&[failed])[0];
-    assert!(row.contains("connection refused") && !row.contains("Roll back"), "{row}");
+    let page = page(&[failed]);
+    let collapsed = parts(&page, "<span class=\"lead\"", "</span>");
+
+    for shown in [&rows_on(&page)[0], &collapsed[0]] {
+        assert!(shown.contains("connection refused") && !shown.contains("Roll back"), "{shown}");
+    }
 }
 
 #[test]

@@ -126,7 +126,8 @@ async fn notices_lead_a_readable_text_and_only_that_text_mentions_an_expiry() {
     assert_eq!(text.lines().next(), Some(notices));
     assert_eq!(text.matches("still firing").count(), 1, "{text}");
 
-    for (parts, keys) in [(parts, own(&["text"])), (styled(Style::Alertmanager), Vec::new())] {
+    let own_texts = own(&["text", "fallback"]);
+    for (parts, keys) in [(parts, own_texts), (styled(Style::Alertmanager), Vec::new())] {
         assert!(!received(&parts, "slack", &keys, &batch).await.shows(&["stopped sending"]));
     }
 }

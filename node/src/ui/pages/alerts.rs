@@ -107,6 +107,18 @@ struct AlertsPage {
     seen: Timestamp,
 }
 
+impl AlertsPage {
+    /// The labels of `above_list` that the filter does not show already, the environments first.
+    fn unfiltered_shared(&self) -> Vec<&Chip> {
+        let is_filter =
+            |chip: &Chip| self.params.matchers.contains(&Matcher::equal(&*chip.name, &*chip.value));
+
+        let mut chips = Vec::from_iter(self.above_list.iter().filter(|chip| !is_filter(chip)));
+        chips.sort_by_key(|chip| !chip.is_environment());
+        chips
+    }
+}
+
 /// The line above the list. Its counts follow the filter; its answers are about all alerts.
 struct StateLine {
     severities: Vec<SeverityCount>,
@@ -345,6 +357,7 @@ fn move_above_list(survey: &Survey, groups: &mut [ShownGroup], is_collapsed: boo
     shared.retain(is_shown);
 
     for group in groups {
+        group.chips.retain(|chip| !shared.contains(chip));
         group.place.retain(|chip| !shared.contains(chip));
         group.environments.retain(|badges| !shared.contains(&badges.first[0]));
     }
@@ -498,6 +511,11 @@ fn shown_group(
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
     let place = group_place(group, &rows, &shared);
 
+    // The title of a group without a name lists the group's labels.
+    let is_named = !group.labels.get("alertname").is_empty();
+    let mut environments = Badges::of(&app.engine, &all);
+    environments.retain(|badges| is_named || !group.labels.has(&badges.first[0].name));
+
     labels::tell_apart(&mut rows);
     let (title, lead) = heading(params, group, &rows);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
@@ -507,13 +525,13 @@ fn shown_group(
         lead,
         place,
         chips,
-        environments: Badges::of(&app.engine, &all),
+        environments,
         shared,
         is_even: group.facts.iter().all(|fact| fact.rank == rank)
             && rows.iter().all(|row| row.severity == severity),
         severity,
         rank,
-        is_named: !group.labels.get("alertname").is_empty(),
+        is_named,
         since: When::distance(since, request.now),
         receivers: Vec::new(),
         count: group.facts.len(),
@@ -540,7 +558,8 @@ fn group_place(group: &SurveyGroup, rows: &[AlertRow], shared: &[Chip]) -> Vec<C
 
 /// See [`ShownGroup::title`] and [`ShownGroup::lead`].
 fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (String, String) {
-    let summary = rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty());
+    let summary = rows.first().map(|row| row.error().unwrap_or(&row.summary).to_owned());
+    let summary = summary.filter(|text| !text.is_empty());
     let name = group.labels.get("alertname");
     if !name.is_empty() {
         return (name.to_owned(), summary.unwrap_or_default());
