@@ -1,4 +1,5 @@
-//! Checks what the nodes say at the end of a run about who was notified.
+//! Checks what the nodes say at the end of a run about who was notified. An integration counts only
+//! if it accepted the alert, and "nobody" stands only if none did.
 //!
 //! Two kinds are ambiguous, and are left out. A message from before an alert's last possible start
 //! may or may not count, so it neither forbids "nobody" nor "notified". And after a reload, the
