@@ -175,6 +175,7 @@ impl Core {
     /// Starts the thread that runs the cluster.
     pub(crate) async fn start_thread(self: &Arc<Self>) -> Result<(), ClusterError> {
         let (started, start) = oneshot::channel();
+        let (running, exited) = oneshot::channel::<()>();
         let core = Arc::clone(self);
         std::thread::Builder::new()
             .name("tocsin-mesh".into())
@@ -190,11 +191,21 @@ impl Core {
                         let _ = started.send(Err(ClusterError::Thread(error)));
                     }
                 }
+
+                drop(core);
+                drop(running);
             })
             .map_err(ClusterError::Thread)?;
+
         let ended =
             || ClusterError::Thread(std::io::Error::other("the thread exited during startup"));
-        start.await.map_err(|_| ended())?
+        let result = start.await.map_err(|_| ended())?;
+
+        // The last owner of the core closes the log, which must happen before the process exits.
+        if result.is_err() {
+            let _ = exited.await;
+        }
+        result
     }
 }
 
