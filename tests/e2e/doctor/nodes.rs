@@ -253,9 +253,13 @@ fn a_refused_write_of_another_website_is_a_note_on_every_node() {
     }
 
     for port in [asked, other, site.stats] {
-        site.finds(port, "origin_refused", "http://karma.example:8080");
+        let report = site.wait_for(&[&url(port)], |report| {
+            (report["findings"][0]["code"] == "origin_refused").then(|| report.clone())
+        });
+
+        assert_eq!(report["findings"][0]["subject"], "http://karma.example:8080");
+        assert_eq!(report["verdict"], "healthy");
     }
-    site.wait_healthy();
 
     shows(other, "/status", "allow only an origin that you know");
     assert!(!http::get(other, "/alerts").expect("responds").body.contains("karma.example"));

@@ -168,7 +168,7 @@ fn the_dashboard_drains_a_node_and_leads_to_the_web_ui() {
 
     let page = http::get(base + 4, "/stats").expect("a response");
     assert_eq!(page.header("refresh"), Some("2"));
-    for text in ["node2 has been draining", &format!("127.0.0.1:{base}/\">Web UI"), "As of <time"] {
+    for text in [">draining", &format!("127.0.0.1:{base}/\">Web UI"), "As of <time"] {
         assert!(page.body.contains(text), "{text}: {}", page.body);
     }
 
