@@ -40,8 +40,8 @@ const RULES: [Rule; 7] = [
         team: "database",
         hosts: &["db-1"],
         summary: "The primary database host is unreachable",
-        description: "The primary database host HOST has answered neither pings nor scrapes from any of \
-            the three monitoring sites for more than 2 minutes.",
+        description: "The primary database host HOST has answered neither pings nor scrapes from \
+            any of the three monitoring sites for more than 2 minutes.",
         delay_seconds: 0,
         flaps: false,
     },
@@ -51,8 +51,8 @@ const RULES: [Rule; 7] = [
         team: "database",
         hosts: &["db-1"],
         summary: "PostgreSQL does not accept connections",
-        description: "PostgreSQL on HOST refuses connections on port 5432, and the last successful \
-            query was 3 minutes ago.",
+        description: "PostgreSQL on HOST refuses connections on port 5432, and the last \
+            successful query was 3 minutes ago.",
         delay_seconds: 2,
         flaps: false,
     },
@@ -62,8 +62,8 @@ const RULES: [Rule; 7] = [
         team: "database",
         hosts: &["db-1"],
         summary: "The hourly backup was interrupted",
-        description: "The hourly backup of the database orders on HOST was interrupted, and the newest \
-            complete backup is 2 hours old.",
+        description: "The hourly backup of the database orders on HOST was interrupted, and the \
+            newest complete backup is 2 hours old.",
         delay_seconds: 2,
         flaps: false,
     },
@@ -73,8 +73,8 @@ const RULES: [Rule; 7] = [
         team: "shop",
         hosts: &["web-1", "web-2", "web-3"],
         summary: "Over 20% of checkouts fail",
-        description: "Requests to /api/checkout on HOST have failed with status 500 or 503 during the \
-            last 5 minutes, at a rate of 23.4%.",
+        description: "Requests to /api/checkout on HOST have failed with status 500 or 503 during \
+            the last 5 minutes, at a rate of 23.4%.",
         delay_seconds: 2,
         flaps: false,
     },
@@ -84,8 +84,8 @@ const RULES: [Rule; 7] = [
         team: "shop",
         hosts: &["api-1"],
         summary: "p99 latency is above 2 seconds",
-        description: "The slowest hundredth of the requests to /api/catalog/search on HOST now takes \
-            longer than 2.7 seconds.",
+        description: "The slowest hundredth of the requests to /api/catalog/search on HOST now \
+            takes longer than 2.7 seconds.",
         delay_seconds: 4,
         flaps: true,
     },
@@ -95,8 +95,8 @@ const RULES: [Rule; 7] = [
         team: "database",
         hosts: &["db-2", "db-3"],
         summary: "The replica has lost its primary",
-        description: "The replica HOST receives no write-ahead log from its primary, and the data that \
-            it serves is behind by 184 seconds.",
+        description: "The replica HOST receives no write-ahead log from its primary, and the data \
+            that it serves is behind by 184 seconds.",
         delay_seconds: 6,
         flaps: false,
     },
@@ -106,8 +106,8 @@ const RULES: [Rule; 7] = [
         team: "shop",
         hosts: &["worker-1"],
         summary: "Over 500 orders are waiting",
-        description: "The queue order-confirmations on HOST has grown for 15 minutes, and now holds \
-            742 messages.",
+        description: "The queue order-confirmations on HOST has grown for 15 minutes, and now \
+            holds 742 messages.",
         delay_seconds: 8,
         flaps: false,
     },

@@ -48,7 +48,8 @@ async function tenAlertsFit(t) {
     await page.goto(base);
     return (await state(page)).includes('All due alerts are delivered; 1 muted, 0 waiting.');
   });
-  assert.match(await state(page), /10 alerts in 5 groups\s+10 critical\s+10 without owner\s+Last alerts /);
+  assert.match(await state(page), /10 alerts in 5 groups\s+10 critical/);
+  assert.match(await state(page), /10 without owner\s+Last alerts /);
 
   const rows = await boxes(page);
   assert.equal(rows.filter(({ bottom, height }) => bottom <= 900 && height < 45).length, 10);
