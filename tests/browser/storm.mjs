@@ -37,6 +37,8 @@ async function causeIsOnTheFirstScreen(t) {
     await page.goto(base);
     for (const line of await page.locator('.group, .folded').all()) assert.ok((await line.boundingBox()).height < 45, 'one line');
     assert.match(await page.locator('.overview').innerText(), /rack=r12 5\d %/);
+    const common = await page.locator('.overview a:has-text("rack=r12")').getAttribute('href');
+    assert.match(decodeURIComponent(common), /^(?=.*rack="r12")(?=.*=alertname)/);
     await group(page, 'NodeDown').locator('summary').first().click();
     assert.equal(await group(page, 'NodeDown').locator('.alert .description').first().innerText(), 'NodeDown on node-11', 'the oldest first');
     if (script) await look(page, `open-${theme}-${width}`);
@@ -197,8 +199,8 @@ async function nightShiftAcknowledges(t) {
   assert.equal(counts.reduce((sum, count) => sum + count), (await api('alerts')).length, 'each alert is listed once');
   assert.match(await page.locator('.alert .escalates').first().textContent(), /escalates to director in \d+ min/);
 
-  await click('.overview a:has-text("zone=fra2")');
-  await sees('names', '.total:has-text("2000 alerts in 5 groups")');
+  await click(':is(.all-share, .overview) .chip:has-text("zone=fra2")');
+  await sees('names', '.chosen:has-text("fra2")');
   await click('button:has-text("Acknowledge all 2000")');
   await sees('form', 'h1:has-text("Acknowledge these 2000 alerts?")');
   assert.match(await page.locator('#alerts').innerText(), /402\s×\sHostDown/);
