@@ -178,7 +178,8 @@ fn addresses_logs_and_the_socket_change_in_the_running_process() {
     eventually("the first is given up", || (!reaches(first)).then_some(()));
     let moved = file.directory.path().join("s2");
     assert!(say(&moved, "show info").contains("Listeners: 3\n"), "{}", say(&moved, "show info"));
-    assert!(!file.directory.path().join("s").exists());
+    let old_socket = file.directory.path().join("s");
+    eventually("the old socket is removed", || (!old_socket.exists()).then_some(()));
     eventually("the new log is written", || {
         let text = std::fs::read_to_string(format!("{}2", log.display())).unwrap();
         text.contains("GET / HTTP/1.1").then_some(())
