@@ -197,33 +197,50 @@ fn planned_work_is_silenced_in_the_users_own_words_and_zone() {
     assert!(!is_good && said.contains("'tomorrow 9:00 to 11:00'"), "{said}");
 }
 
+/// Waits until the report has these rows, with the cells of `columns`.
+fn wait_for_report(port: u16, columns: &[usize], expected: &[&str]) {
+    let cells_of = |line: &str| {
+        let cells = line.split(',').enumerate().filter(|(column, _)| columns.contains(column));
+        Vec::from_iter(cells.map(|(_, cell)| cell)).join(",")
+    };
+    let mut rows = Vec::new();
+
+    eventually(&format!("the report has {expected:?}"), SOON, || {
+        let (_, csv) = amtool(port, &["alert", "report", "--csv"]);
+        let mut found = Vec::from_iter(csv.lines().skip(1).map(cells_of));
+        found.sort();
+
+        if found != rows {
+            println!("the report on port {port} has {found:?}");
+            rows = found;
+        }
+        (rows == expected).then_some(())
+    });
+}
+
 #[test]
 fn the_noisiest_alert_is_counted_beyond_the_events_that_are_kept() {
-    let (mut topology, sink) = start();
+    let (mut topology, _sink) = start();
     topology.post(&json!([firing("Steady")]));
+
+    // The sink has a message before the node has the response. Only the report shows that a
+    // delivery is over, so that the next change cannot overtake it.
     for round in 1..=6 {
-        for (ends_in, status) in [(1800, "firing"), (-1, "resolved")] {
-            let mut alert = firing("Flapping");
-            (alert["startsAt"], alert["endsAt"]) = (from_now(-2).into(), from_now(ends_in).into());
+        let mut alert = firing("Flapping");
+        alert["startsAt"] = from_now(0).into();
+
+        for (ends_in, notifications) in [(1800, 2 * round - 1), (0, 2 * round)] {
+            alert["endsAt"] = from_now(ends_in).into();
             topology.post(&json!([alert]));
-            eventually("it is notified", SOON, || {
-                let all = sink.told().into_iter().filter(|one| one.names(status) == ["Flapping"]);
-                (all.count() == round).then_some(())
-            });
+
+            let flapping = format!("Flapping,{round},{notifications}");
+            wait_for_report(topology.port, &[0, 2, 4], &[&flapping, "Steady,1,1"]);
         }
     }
+
     let has_all = |port| {
-        eventually("the report has all", SOON, || {
-            let (_, csv) = amtool(port, &["alert", "report", "--csv"]);
-            let without_time = |line: &str| {
-                let cells: Vec<&str> = line.split(',').collect();
-                [cells.get(..3).unwrap_or_default(), cells.get(4..8).unwrap_or_default()]
-                    .concat()
-                    .join(",")
-            };
-            let lines: Vec<String> = csv.lines().skip(1).map(without_time).collect();
-            (lines == ["Flapping,1,6,12,0,ops,12", "Steady,1,1,1,0,ops,1"]).then_some(())
-        });
+        let rows = ["Flapping,1,6,12,0,ops,12", "Steady,1,1,1,0,ops,1"];
+        wait_for_report(port, &[0, 1, 2, 4, 5, 6, 7], &rows);
     };
     topology.nodes.iter().for_each(|node| has_all(node.port));
     topology.nodes[0].kill();
