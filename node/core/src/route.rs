@@ -178,6 +178,12 @@ impl Route {
         let _ = write!(key, "{}:{group_labels}", self.key);
         key
     }
+
+    /// The key of the group that an alert with these labels joins on this route.
+    #[must_use]
+    pub fn group_key_of(&self, labels: &dyn Lookup) -> String {
+        self.group_key(&self.group_labels(labels))
+    }
 }
 
 /// A route with the tree in which its number counts. After a reload that number may name another route.
@@ -312,14 +318,12 @@ impl Routes {
         found
     }
 
-    /// The groups that an alert with these labels joins: each group's route and key.
-    pub fn groups_of<'a>(
+    /// The routes of [`Routes::matching`].
+    pub fn routes_of<'a>(
         &'a self,
-        labels: &'a dyn Lookup,
-    ) -> impl Iterator<Item = (&'a Route, String)> {
-        let routes = self.matching(labels).into_iter().filter_map(|index| self.get(index));
-
-        routes.map(|route| (&**route, route.group_key(&route.group_labels(labels))))
+        labels: &dyn Lookup,
+    ) -> impl Iterator<Item = &'a Arc<Route>> + use<'a> {
+        self.matching(labels).into_iter().filter_map(|index| self.get(index))
     }
 
     /// The route with that number; shared, so that a delivery can keep it.

@@ -313,11 +313,10 @@ async fn failed_attempts(
 /// The keys of the groups in which a configuration leads the alert to a message's integration.
 fn group_keys(config: &Config, message: &LoggedMessage, alert: &Labels) -> Vec<String> {
     let has_integration = integrations(config, message).next().is_some();
-    let groups = config.routes.groups_of(alert);
+    let routes = config.routes.routes_of(alert);
 
-    let groups =
-        groups.filter(|(route, _)| has_integration && *route.receiver == *message.receiver);
-    groups.map(|(_, key)| key).collect()
+    let routes = routes.filter(|route| has_integration && *route.receiver == *message.receiver);
+    routes.map(|route| route.group_key_of(alert)).collect()
 }
 
 fn integrations<'a>(

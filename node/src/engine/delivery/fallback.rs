@@ -224,9 +224,8 @@ fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut Has
 
     let mut by_group = BTreeMap::<String, Vec<(AlertHash, Timestamp)>>::new();
     shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
-        let groups = routes.groups_of(&alert);
-        for (_, key) in groups.filter(|(route, _)| *route.receiver == *fallback.receiver) {
-            let group = by_group.entry(key).or_default();
+        for route in routes.routes_of(&alert).filter(|route| route.receiver == fallback.receiver) {
+            let group = by_group.entry(route.group_key_of(&alert)).or_default();
             group.push((alert.hash_xx(), alert.times().received_at));
         }
     });

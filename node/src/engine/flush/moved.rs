@@ -58,9 +58,7 @@ impl Flush {
 
         let routes = self.active.routes();
         self.shared.tables.alerts.with(alert, |alert| {
-            for (_, key) in routes.groups_of(&alert) {
-                keys.push(key.into());
-            }
+            keys.extend(routes.routes_of(&alert).map(|route| route.group_key_of(&alert).into()));
         });
         keys
     }

@@ -42,7 +42,7 @@ impl Flush {
         let is_open_twin = |other: &Route, alert: &AlertRef<'_>| {
             other.receiver == route.receiver
                 && self.is_open(other)
-                && other.group_key(&other.group_labels(alert)) == *batch.key
+                && other.group_key_of(alert) == *batch.key
         };
         let found = shared.tables.alerts.with(*member, |alert| {
             let others = routes.matching(&alert).into_iter().filter(|index| *index != batch.route);

@@ -44,7 +44,7 @@ pub(super) fn find(shared: &Shared, new: &Config) -> Vec<String> {
 }
 
 fn group_keys(routes: &Routes, alert: &AlertRef<'_>) -> BTreeSet<String> {
-    routes.groups_of(alert).map(|(_, key)| key).collect()
+    routes.routes_of(alert).map(|route| route.group_key_of(alert)).collect()
 }
 
 /// The main file's null routes do not protect a team.
@@ -61,8 +61,7 @@ fn misrouted(shared: &Shared, config: &Config, team: &str, alert: &AlertRef<'_>)
                 .iter()
                 .any(|one| *one.name == **name && !one.integrations.is_empty())
     };
-    let matching =
-        config.routes.matching(alert).into_iter().filter_map(|index| config.routes.get(index));
+    let matching = config.routes.routes_of(alert);
     let receiver = matching.map(|route| &*route.receiver).find(notifies)?;
     Some(format!(
         "the alert {name:.100} would notify {receiver}; if that is not intended, give team {team} \

@@ -374,9 +374,7 @@ impl Coverage {
             if chosen.is_some_and(|chosen| !chosen.fingerprints.contains(&view.alert.fingerprint()))
             {
                 found.unchosen += 1;
-                for route in
-                    routes.matching(&view.alert).into_iter().filter_map(|index| routes.get(index))
-                {
+                for route in routes.routes_of(&view.alert) {
                     let group = route.group_labels(&view.alert).to_string();
                     *others.entry((group, route.receiver.to_string())).or_default() += 1;
                 }

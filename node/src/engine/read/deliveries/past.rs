@@ -106,8 +106,8 @@ impl DeliveryReader<'_> {
             return alert.timelines.iter().map(name).collect();
         }
 
-        let groups = self.active.routes().groups_of(&alert.labels);
-        groups.map(|(route, key)| (key, route.receiver.clone())).collect()
+        let routes = self.active.routes().routes_of(&alert.labels);
+        routes.map(|route| (route.group_key_of(&alert.labels), route.receiver.clone())).collect()
     }
 
     fn add_from_timelines(&self, alert: &PastAlert, deliveries: &mut Vec<Delivery>) {

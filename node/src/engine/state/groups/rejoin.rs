@@ -80,8 +80,7 @@ impl Shared {
 }
 
 fn is_routed_to(routes: &Routes, alert: &AlertRef<'_>, key: &EntryKey) -> bool {
-    routes.matching(alert).into_iter().filter_map(|index| routes.get(index)).any(|route| {
-        *route.receiver == *key.receiver()
-            && route.group_key(&route.group_labels(alert)) == key.group_key()
+    routes.routes_of(alert).any(|route| {
+        *route.receiver == *key.receiver() && route.group_key_of(alert) == key.group_key()
     })
 }

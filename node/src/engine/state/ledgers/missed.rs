@@ -66,7 +66,7 @@ impl Shared {
             }
             for index in active.routes().matching(&alert) {
                 let Some(route) = active.routes().get(index) else { continue };
-                let key = route.group_key(&route.group_labels(&alert));
+                let key = route.group_key_of(&alert);
                 groups.entry((index, key)).or_default().push(alert.fingerprint());
             }
         });
