@@ -110,10 +110,8 @@ struct AlertsPage {
 impl AlertsPage {
     /// The labels of `above_list` that the filter does not show already, the environments first.
     fn unfiltered_shared(&self) -> Vec<&Chip> {
-        let is_filter =
-            |chip: &Chip| self.params.matchers.contains(&Matcher::equal(&*chip.name, &*chip.value));
-
-        let mut chips = Vec::from_iter(self.above_list.iter().filter(|chip| !is_filter(chip)));
+        let mut chips = Vec::from_iter(&self.above_list);
+        chips.retain(|chip| !self.params.filters_by(&chip.name, &chip.value));
         chips.sort_by_key(|chip| !chip.is_environment());
         chips
     }
@@ -444,7 +442,7 @@ fn other_receivers(routes: &Routes, group: &SurveyGroup, view: &AlertView<'_>) -
         return Vec::new();
     }
 
-    let matching = routes.matching(&view.alert).into_iter().filter_map(|index| routes.get(index));
+    let matching = routes.routes_of(&view.alert);
     let names = matching.filter(|route| !route.is_escalation()).map(|route| &route.receiver);
     let others = names.filter(|name| group.routes.iter().all(|one| one.route.receiver != **name));
     BTreeSet::from_iter(others).into_iter().cloned().collect()
@@ -512,7 +510,7 @@ fn shown_group(
     let place = group_place(group, &rows, &shared);
 
     // The title of a group without a name lists the group's labels.
-    let is_named = !group.labels.get("alertname").is_empty();
+    let is_named = alert_line::is_named(&group.labels);
     let mut environments = Badges::of(&app.engine, &all);
     environments.retain(|badges| is_named || !group.labels.has(&badges.first[0].name));
 
@@ -626,7 +624,7 @@ fn overview(
 ) -> Vec<CommonLabel> {
     let is_new = |name: &str, value: &str| {
         name != "severity"
-            && !params.matchers.contains(&Matcher::equal(name, value))
+            && !params.filters_by(name, value)
             && above_list.iter().all(|chip| chip.name != name)
     };
     let shares = labels

@@ -35,9 +35,8 @@ impl<'a> AlertLine<'a> {
 
         // Any other label may be a guess, whose value says nothing without its name.
         let position = labels.iter().position(|chip| row.subject.as_ref() == Some(&chip.name));
-        let is_named = !heading.get("alertname").is_empty();
         let subject = match position.map(|position| labels.remove(position)) {
-            chip if is_named => chip.map(|chip| chip.value.clone()),
+            chip if is_named(heading) => chip.map(|chip| chip.value.clone()),
             Some(chip) if !heading.has(&chip.name) => Some(format!("{} {}", row.name, chip.value)),
             _ => Some(row.name.clone()),
         };
@@ -60,6 +59,11 @@ impl<'a> AlertLine<'a> {
     pub(crate) fn shows(&self, chip: &Chip) -> bool {
         self.environments.contains(&chip) || self.labels.contains(&chip)
     }
+}
+
+/// Whether the heading of a group with these labels is the name of its alerts.
+pub(crate) fn is_named(heading: &Labels) -> bool {
+    !heading.get("alertname").is_empty()
 }
 
 /// The description comes first, unless only the summary says what is failing.

@@ -205,6 +205,11 @@ impl AlertsParams {
             && self.age != Age::Old
     }
 
+    /// Whether a filter asks for exactly this label.
+    pub(crate) fn filters_by(&self, name: &str, value: &str) -> bool {
+        self.matchers.contains(&Matcher::equal(name, value))
+    }
+
     /// The first invalid filter with its reason; empty without any.
     pub(crate) fn mistake(&self) -> String {
         self.mistakes.first().map(|(text, why)| format!("{text}: {why}")).unwrap_or_default()

@@ -1,6 +1,7 @@
 //! What is failing and where, in titles and in rows that stand for several alerts.
 
 use std::collections::{BTreeSet, HashMap};
+use std::iter::once;
 
 use tocsin_core::label::Fingerprint;
 
@@ -55,14 +56,19 @@ fn environment_values(engine: &Handle, alerts: &[Fingerprint]) -> [(&'static str
     found
 }
 
+/// Takes out the value of alerts without the label, and returns the word for these alerts.
+/// Production may be the one environment that has no label.
+fn take_unlabelled(values: &mut Values) -> Option<String> {
+    values.remove("").then(|| "other".to_owned())
+}
+
 /// A chip for each environment label in which the alerts differ, with the label's first values.
 pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
     let all = environment_values(engine, alerts).into_iter();
 
     let chip = |(name, mut values): (&str, Values)| {
-        // Production may be the one environment that has no label.
-        let unlabelled = if values.remove("") { ", other" } else { "" };
-        Chip::short(name, &(in_words(&values) + unlabelled))
+        let other = take_unlabelled(&mut values);
+        Chip::short(name, &Vec::from_iter(once(in_words(&values)).chain(other)).join(", "))
     };
     all.filter(|(_, values)| values.len() > 1).map(chip).collect()
 }
@@ -78,7 +84,7 @@ impl Badges {
     /// Includes the alerts that have no row.
     pub(crate) fn of(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Self> {
         let badges = environment_values(engine, alerts).map(|(name, mut values)| {
-            let other = values.remove("").then(|| "other".to_owned());
+            let other = take_unlabelled(&mut values);
             let first = values.iter().take(ENVIRONMENTS_MAX).map(|value| Chip::short(name, value));
 
             let hidden = values.len().saturating_sub(ENVIRONMENTS_MAX);
