@@ -140,9 +140,13 @@ impl<'a> Names<'a> {
 
 /// The most relevant label of `other` that `alert` lacks.
 fn missing_label<'a>(alert: &Alert, other: &'a Alert) -> Option<&'a str> {
-    let mut names = relevance(other).sorted().into_iter().map(|(name, _)| name);
+    let is_missing = |name: &str| !alert.labels.has(name) && !is_internal(name);
 
-    names.find(|name| !alert.labels.has(name) && !is_internal(name))
+    // Ranking reads the texts, and most alerts of a message have the same label names.
+    if !other.labels.iter().any(|(name, _)| is_missing(name)) {
+        return None;
+    }
+    relevance(other).sorted().into_iter().map(|(name, _)| name).find(|name| is_missing(name))
 }
 
 #[cfg(test)]
