@@ -86,7 +86,10 @@ impl AgeingNode {
 
     /// Posts the alerts a hundred at a time, and expects all to be accepted.
     fn post(&self, labels: &[Value], ends_in_seconds: i64) {
-        let alert = |labels| json!({"labels": labels, "startsAt": self.time(-2), "endsAt": self.time(ends_in_seconds)});
+        let alert = |labels| {
+            let ends_at = self.time(ends_in_seconds);
+            json!({"labels": labels, "startsAt": self.time(-2), "endsAt": ends_at})
+        };
 
         for batch in labels.chunks(100) {
             let response = self.node.post("/api/v2/alerts", &batch.iter().map(alert).collect());

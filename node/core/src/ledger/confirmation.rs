@@ -46,7 +46,7 @@ impl Ledger {
 }
 
 impl Row {
-    /// Moves `closed`, because the receiver has been given the alert's end at `moment`, or gets none.
+    /// Moves `closed`, because the receiver got the alert's end at `moment`, or gets no end.
     pub(super) fn close(&mut self, closed: Moment, moment: Moment) {
         if self.closed < self.notified && self.notified <= closed {
             self.cleared = self.cleared.max(moment);
