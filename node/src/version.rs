@@ -12,11 +12,6 @@ pub const VERSION: &str = version!();
 /// The name by which receivers know who sends.
 pub(crate) const USER_AGENT: &str = concat!("Alertmanager/", version!());
 
-/// Whether `agent` is the [`USER_AGENT`] of any release.
-pub(crate) fn is_own_user_agent(agent: &str) -> bool {
-    agent.starts_with("Alertmanager/") && agent.contains("+tocsin.")
-}
-
 /// The fields of `versionInfo` and of the metric `alertmanager_build_info`.
 pub(crate) struct Build {
     pub(crate) branch: &'static str,

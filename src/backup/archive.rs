@@ -88,7 +88,7 @@ pub(super) fn write(
 
     let json = serde_json::to_vec_pretty(manifest)?;
     let mut checksums = add(MANIFEST.as_ref(), json.len() as u64, &mut &json[..])?;
-    for RecordFile { name, mut file, bytes } in records {
+    for RecordFile { name, mut file, bytes, .. } in records {
         file.rewind()?;
         checksums += &add(&Path::new("data").join(name), bytes, &mut file)?;
     }

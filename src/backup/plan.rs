@@ -77,7 +77,7 @@ impl Plan {
         // A node that has only been started has files, but nothing to lose.
         let is_filled = |name| storage.join(name).metadata().is_ok_and(|found| found.len() > 0);
         let is_empty =
-            backup::open(storage).is_ok_and(|files| files.iter().all(|it| it.bytes == 0));
+            backup::open(storage).is_ok_and(|files| files.iter().all(|it| !it.has_state));
         if !is_empty || SNAPSHOTS.into_iter().any(is_filled) {
             self.conflicts.push(format!("the data in {}", storage.display()));
         }

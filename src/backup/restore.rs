@@ -111,6 +111,9 @@ fn stage(file: &File, plan: &Plan, site: &Site, owner: Owner, kept: &Path) -> Re
     }
 
     let directory = backup::directory(&site.storage());
+    let mark = backup::restore_mark(&site.storage());
+    staged.push(owner.stage(&mark, io::empty()).map_err(at(&mark))?);
+
     let read = archive::read(file, |name, content| {
         owner.stage(&directory.join(name), content).map(|records| staged.push(records))
     });

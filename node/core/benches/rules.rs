@@ -109,8 +109,14 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
     };
     let mut ledger = Ledger::default();
     ledger.import(entry, tocsin_core::ledger::Moment(2));
-    let group =
-        GroupState { members: &members, tick: now, now, is_resumed: false, differs_since: None };
+    let group = GroupState {
+        members: &members,
+        tick: now,
+        now,
+        is_resumed: false,
+        awaits_resends: false,
+        differs_since: None,
+    };
     report("notification: of a group of 50, nothing new", ALERTS, || {
         for _ in alerts {
             black_box(ledger.due(black_box(&group), &policy));

@@ -12,6 +12,7 @@ pub use limit::NameLimit;
 use crate::firing_period::Continuity;
 use crate::label::Labels;
 use crate::matcher::NameRule;
+use crate::sender::Sender;
 use crate::time::{self, Offset, OffsetTime, Offsets};
 
 /// An end that is at most this long after the post says that the alert is resolved; a later one is an expiry.
@@ -32,6 +33,8 @@ pub struct AlertInput {
     pub offsets: Offsets,
     /// A link to the source; may be empty.
     pub generator_url: Box<str>,
+    /// Who has posted it.
+    pub sender: Sender,
 }
 
 /// An alert as stored.
@@ -114,9 +117,10 @@ impl AlertInput {
     /// # Errors
     /// [`InvalidAlert`], in upstream's order of checks.
     pub fn accept(self, rules: &IntakeRules, now: Timestamp) -> Result<Alert, InvalidAlert> {
-        let Self { labels, annotations, generator_url, starts_at, ends_at, offsets } = self;
+        let Self { labels, annotations, generator_url, starts_at, ends_at, offsets, sender } = self;
         let labels = labels.without_empty();
-        let times = Times::of_post(starts_at, ends_at, now, rules.resolve_timeout)?;
+        let timeout = sender.timeout(&labels, rules.resolve_timeout);
+        let times = Times::of_post(starts_at, ends_at, now, timeout)?;
         check_names(&labels, &annotations, rules.names)?;
         if rules.size_max < labels.text_len() + annotations.text_len() + generator_url.len() {
             return Err(InvalidAlert::TooLarge(rules.size_max));
@@ -217,7 +221,7 @@ impl Times {
                 times.starts_at = stored.starts_at;
                 times.offsets.start = stored.offsets.start;
             }
-            let resolved = self.is_past_end(now);
+            let resolved = self.is_past_end(now) || self.explicit_end;
             let keeps_end = if resolved { stored.is_past_end(now) } else { !stored.timeout };
             if keeps_end && self.ends_at < stored.ends_at {
                 times.ends_at = stored.ends_at;
@@ -227,7 +231,9 @@ impl Times {
             }
         }
         times.updated_at = now.max(time::add(stored.updated_at, Duration::from_millis(1)));
-        if !stored.is_past_end(now) || times.is_past_end(now) {
+        let is_missed =
+            self.continuity.missed_outage.is_some() && stored.continuity.missed_outage.is_none();
+        if !is_missed && (!stored.is_past_end(now) || times.is_past_end(now)) {
             times.received_at = stored.received_at;
         }
         if stored.is_past_end(stored.received_at) && times.is_past_end(now) {
@@ -312,8 +318,7 @@ mod tests {
             annotations: Labels::from([("summary", summary), ("empty", "")]),
             starts_at: starts_at.map(at),
             ends_at: ends_at.map(at),
-            offsets: Offsets::default(),
-            generator_url: "".into(),
+            ..AlertInput::default()
         }
     }
 
@@ -428,6 +433,15 @@ mod tests {
         assert_eq!(ends(&timeout), at(1100));
         let told = post(input(Some(1000), Some(1300), ""), None, 1000);
         assert_eq!(ends(&told), at(1300));
+    }
+
+    #[test]
+    fn an_end_just_ahead_replaces_a_later_end() {
+        let firing = post(input(Some(1000), Some(4600), ""), None, 1000);
+        let ends = |end| post(input(Some(1000), Some(end), ""), Some(&firing), 1100).ends_at;
+
+        assert_eq!(ends(1102), at(1102));
+        assert_eq!(ends(1103), at(4600));
     }
 
     #[test]

@@ -7,7 +7,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::alert::Times;
+use crate::missed_outage::MissedOutage;
 use crate::resolution::{self, IngestCoverage};
+use crate::slow_clock::AdvancingEnd;
 use crate::time;
 
 /// An alert that has been resolved for this long begins a new firing period.
@@ -23,6 +25,10 @@ pub struct Continuity {
     pub fired_at: Option<Timestamp>,
     /// The last time that the alert expired and fired anew.
     pub gap: Option<Gap>,
+    /// The last outage, if it has arrived only as a resolution.
+    pub missed_outage: Option<MissedOutage>,
+    /// The evidence that the sender's clock is slow.
+    pub advancing_end: Option<AdvancingEnd>,
 }
 
 /// A time in which an alert did not fire, although its source never resolved it.
@@ -73,6 +79,7 @@ impl Continuity {
             since: (since != merged.received_at).then_some(since),
             fired_at: (fired_at > merged.ends_at).then_some(fired_at),
             gap: gap.or(stored.continuity.gap),
+            ..merged.continuity
         }
     }
 }
@@ -112,16 +119,18 @@ pub fn is_new(
 }
 
 /// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.
+///
+/// The wait counts from the alert's arrival. Nobody could respond earlier, and some senders backdate
+/// `startsAt`.
 #[must_use]
 pub fn escalates_at(alert: &Times, wait: Duration, unmuted_at: Option<Timestamp>) -> Timestamp {
     let began_at = began_at(alert);
-    // As on every route, an alert that has fired for longer than the wait is due when it arrives.
-    let has_waited = time::add(alert.starts_at, wait) < began_at;
-    let due = if has_waited { began_at } else { time::add(began_at, wait) };
-    unmuted_at.map_or(due, |at| due.max(time::add(at, wait)))
+
+    time::add(unmuted_at.map_or(began_at, |at| at.max(began_at)), wait)
 }
 
-fn quiet_since(alert: &Times) -> Timestamp {
+/// When the alert was last known to fire, or its end if that is later.
+pub(crate) fn quiet_since(alert: &Times) -> Timestamp {
     alert.continuity.fired_at.unwrap_or(alert.ends_at)
 }
 

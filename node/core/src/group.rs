@@ -168,6 +168,12 @@ impl Group {
         self.timer.activity == Activity::Quiet
     }
 
+    /// Whether the last flush found an alert that fires and is not muted, or no flush has run.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.timer.activity == Activity::Active
+    }
+
     /// Whether a flush runs.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
@@ -510,6 +516,11 @@ impl Groups {
     /// An alert of a quiet group is active from `at` on: the group is due `group_wait` later.
     pub fn wake(&mut self, id: GroupId, at: Timestamp) {
         self.retime(id, |timer, route| timer.wake(Nanos::after(at, route.timer_wait())));
+    }
+
+    /// Makes a group due then, unless its next flush is sooner.
+    pub fn flush_by(&mut self, id: GroupId, at: Timestamp) {
+        self.retime(id, |timer, _| timer.flush_by(at.into()));
     }
 
     /// After the clock was set back: makes groups due now that would wait for longer than their route allows.

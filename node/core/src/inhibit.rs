@@ -9,7 +9,7 @@ use crate::label::{Fingerprint, Lookup};
 use crate::matcher::Matchers;
 use crate::matcher_set::{Conditions, Evaluation, MatcherSet};
 use crate::resolution::IngestCoverage;
-use source::{BucketKey, Sources};
+use source::{BucketKey, Eligible, Sources};
 
 /// While a source fires, targets with the same values of the `equal` labels are inhibited.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -122,24 +122,46 @@ impl Inhibitor {
         now: Timestamp,
         coverage: &IngestCoverage,
     ) -> Option<(usize, Fingerprint)> {
+        self.find(labels, |bucket| self.sources.firing(bucket, now, coverage))
+    }
+
+    /// Whether a source that fired at a past time, by its own start and end, inhibits these labels.
+    #[must_use]
+    pub fn was_inhibited(&self, labels: &dyn Lookup, at: Timestamp) -> bool {
+        self.find(labels, |bucket| self.sources.fired_at(bucket, at)).is_some()
+    }
+
+    /// Whether some rule has these labels as a target, with or without a source.
+    #[must_use]
+    pub fn is_target(&self, labels: &dyn Lookup) -> bool {
+        let evaluation = self.matchers.evaluate(labels);
+
+        self.compiled.iter().any(|rule| evaluation.holds(&rule.target))
+    }
+
+    /// The first rule with these labels as a target for which `choose` finds a source.
+    fn find(
+        &self,
+        labels: &dyn Lookup,
+        choose: impl Fn(Eligible) -> Option<Fingerprint>,
+    ) -> Option<(usize, Fingerprint)> {
         if self.sources.len() == 0 {
             return None;
         }
+
         let evaluation = self.matchers.evaluate(labels);
-        let mut rules = self.compiled.iter().enumerate();
-        rules.find_map(|(rule, compiled)| {
-            Some((rule, self.by_rule(rule, compiled, &evaluation, labels, (now, coverage))?))
+        self.compiled.iter().enumerate().find_map(|(rule, compiled)| {
+            Some((rule, choose(self.eligible(rule, compiled, &evaluation, labels)?)?))
         })
     }
 
-    fn by_rule(
+    fn eligible(
         &self,
         rule: usize,
         compiled: &CompiledRule,
         evaluation: &Evaluation,
         labels: &dyn Lookup,
-        (now, coverage): (Timestamp, &IngestCoverage),
-    ) -> Option<Fingerprint> {
+    ) -> Option<Eligible> {
         if !evaluation.holds(&compiled.target) {
             return None;
         }
@@ -149,7 +171,7 @@ impl Inhibitor {
         }
         let values = self.values(rule, labels);
         let two_sided = evaluation.holds(&compiled.source);
-        self.sources.firing(found, &values, two_sided, now, coverage)
+        self.sources.eligible(found, &values, two_sided)
     }
 
     /// The values of the rule's `equal` labels as one key; no text holds the byte between them.

@@ -74,7 +74,7 @@ pub struct Row {
     pub closed: Moment,
     /// The last change.
     pub touched: Moment,
-    /// The last confirmed message that listed the alert as firing; only for people.
+    /// The last confirmed message that listed the alert as firing.
     pub notified: Moment,
     /// When the receiver was given the end that followed that message; only for people.
     pub cleared: Moment,

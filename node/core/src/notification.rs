@@ -19,6 +19,8 @@ pub struct GroupState<'a> {
     pub now: Timestamp,
     /// Deliveries are resuming after a reload or a start, and no flush has run since.
     pub is_resumed: bool,
+    /// Sources are still resending their alerts after a migration.
+    pub awaits_resends: bool,
     /// While peers have another configuration, and so may route or inhibit differently: when this
     /// node loaded its own.
     pub differs_since: Option<Moment>,
@@ -93,7 +95,8 @@ pub enum MuteCause {
     Acknowledged,
     /// A reload has moved the firing alert to other groups, which notify about it.
     Moved,
-    /// On an escalation route: the firing alert has not waited for `group_wait` yet.
+    /// The firing alert has to wait: for the `group_wait` of an escalation route, or after a
+    /// migration for the alerts that may inhibit it.
     Waiting,
 }
 

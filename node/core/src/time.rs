@@ -50,6 +50,15 @@ pub fn next_step(from: Timestamp, step: Duration, now: Timestamp) -> Timestamp {
     add(now, Duration::from_nanos(u64::try_from(rest).unwrap_or(u64::MAX)))
 }
 
+/// The first time from `from` on that is a whole number of steps before or after `anchor`.
+#[must_use]
+pub fn first_in_step(anchor: Timestamp, step: Duration, from: Timestamp) -> Timestamp {
+    let step = i128::try_from(step.as_nanos()).unwrap_or(i128::MAX);
+    let rest = (anchor.as_nanosecond() - from.as_nanosecond()).checked_rem_euclid(step);
+
+    add(from, Duration::from_nanos(u64::try_from(rest.unwrap_or(0)).unwrap_or(u64::MAX)))
+}
+
 /// A length as people read it, in its two largest units: `45 s`, `12 min`, `3 h 5 min`, `2 d 4 h`, `5 w`.
 #[must_use]
 pub fn span(span: Duration) -> String {

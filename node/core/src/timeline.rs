@@ -38,6 +38,9 @@ const TEXT_MAX_BYTES: usize = 100;
 /// How people are told of [`EndCause::Expired`].
 pub const EXPIRED: &str = "expired because nobody resent it";
 
+/// How people are told of [`EndCause::Missed`].
+pub const MISSED: &str = "arrived only after its end";
+
 /// The name of an integration within the fallback receiver, if the integration is a fallback's.
 #[must_use]
 pub fn of_fallback(integration: &str) -> Option<&str> {
@@ -111,13 +114,19 @@ pub enum EndCause {
     Resolved,
     /// Nobody has resent it before its `endsAt`.
     Expired,
+    /// Its source has posted the end, and no firing post has arrived.
+    Missed,
 }
 
 impl EndCause {
     /// Of an alert that is over.
     #[must_use]
     pub fn of(alert: &Times) -> Self {
-        if alert.explicit_end { Self::Resolved } else { Self::Expired }
+        match alert.continuity.missed_outage {
+            Some(_) => Self::Missed,
+            None if alert.explicit_end => Self::Resolved,
+            None => Self::Expired,
+        }
     }
 }
 
@@ -501,6 +510,9 @@ impl Timeline {
             let mut line = match kind {
                 EventKind::Fired if place == 0 => plain("fired"),
                 EventKind::Fired => meanwhile("fired again"),
+                EventKind::Ended(EndCause::Missed) => {
+                    TimelineLine { suffix: format!("; the outage {MISSED}"), ..meanwhile("ended") }
+                }
                 EventKind::Ended(cause) => {
                     TimelineLine { is_expiry: *cause == EndCause::Expired, ..meanwhile("ended") }
                 }

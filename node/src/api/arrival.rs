@@ -5,39 +5,38 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use http::{HeaderMap, header};
+use http::header;
 use tocsin_core::alert::AlertInput;
+use tocsin_core::sender::Sender;
 use tocsin_service::health::arrivals::Arrival;
 
 use crate::app::{App, HttpRequest};
 use crate::engine::{ApiVersion, Posted};
-use crate::version;
 
 /// Stores posted alerts, and records their arrival unless they are test alerts.
 pub(super) async fn store(
     app: &App,
     request: &HttpRequest<'_>,
     version: ApiVersion,
-    inputs: Vec<AlertInput>,
+    mut inputs: Vec<AlertInput>,
 ) -> Posted {
-    let is_test = is_from_amtool(&request.head.headers) || inputs.iter().all(is_from_setup);
+    let user_agent = request.head.headers.get(header::USER_AGENT);
+    let sender = Sender::of(user_agent.and_then(|value| value.to_str().ok()).unwrap_or_default());
+    inputs.iter_mut().for_each(|input| input.sender = sender);
+
+    let is_test = sender == Sender::Amtool || inputs.iter().all(is_from_setup);
     let posted = app.engine.post_alerts(version, inputs).await;
 
     if posted.has_stored && !is_test {
         let peer = request.peer.address.ip().to_canonical();
-        let sender = request.actor.forwarded_for.as_deref().and_then(first_address);
+        let client = request.actor.forwarded_for.as_deref().and_then(first_address);
         app.health.record_arrival(Arrival {
             at: request.now,
-            from: sender.unwrap_or(peer),
-            via: sender.map(|_| peer),
+            from: client.unwrap_or(peer),
+            via: client.map(|_| peer),
         });
     }
     posted
-}
-
-fn is_from_amtool(headers: &HeaderMap) -> bool {
-    let agent = headers.get(header::USER_AGENT).and_then(|value| value.to_str().ok());
-    agent.is_some_and(version::is_own_user_agent)
 }
 
 fn is_from_setup(alert: &AlertInput) -> bool {

@@ -23,6 +23,7 @@ use super::delivery::{Deliveries, Finished, group_key_of};
 use super::flush::{Flush, is_large, report_removed};
 use super::handle::Handle;
 use super::state::groups::dispatch::GroupingContext;
+use super::state::horizons::MigrationWait;
 use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;
@@ -66,6 +67,8 @@ pub struct Engine {
     changed_by_peers: BTreeSet<Arc<str>>,
     /// Groups that lack alerts, and wait until all nodes have one configuration.
     awaiting_one_config: BTreeSet<Arc<str>>,
+    /// As of the last upkeep.
+    migration_wait: Option<MigrationWait>,
 }
 
 /// Everything that wakes the loop.
@@ -81,7 +84,7 @@ enum LoopEvent {
     /// An attempt, or the evaluation of a large group for a delivery.
     TaskEnded(Finished),
     Reload(ReloadRequest),
-    /// Silences of files may be due, heartbeats may have ended.
+    /// Silences of files and catch-ups may be due, and heartbeats may have ended.
     Upkeep,
     /// What is no longer needed is to be forgotten.
     Maintenance,
@@ -117,6 +120,7 @@ impl Engine {
 
         let (sender, inbox) = mpsc::channel(1);
         let shared = Arc::new(Shared::new(options, tables, cluster, active, sender, stop));
+        shared.note_restore();
         let handle = Handle::new(Arc::clone(&shared));
 
         let engine = Self {
@@ -130,6 +134,7 @@ impl Engine {
             turns: shared.cluster.turns(),
             changed_by_peers: BTreeSet::new(),
             awaiting_one_config: BTreeSet::new(),
+            migration_wait: None,
             shared,
         };
         (engine, handle)
@@ -214,6 +219,7 @@ impl Engine {
             quotas.bytes.restore_reserve();
         });
         self.shared.learn_when_up();
+        self.shared.note_first_start();
         self.shared.tables.ledgers.take_changed();
         self.shared.import_log();
         if let Some(since) = self.shared.unflushed_since() {
@@ -353,6 +359,7 @@ impl Engine {
             LoopEvent::Upkeep => {
                 self.update_listed();
                 self.rejoin_needed();
+                self.owe_catch_ups();
                 self.deliveries.fill_extra_slots();
                 self.deliveries.record_stalls(self.shared.options.notify_fallback_after);
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
@@ -416,6 +423,17 @@ impl Engine {
         let active = self.shared.active.load_full();
         let postponed = self.shared.rejoin_needed(group_keys, &self.grouping(&active));
         self.awaiting_one_config.extend(postponed);
+    }
+
+    /// Owes the outages that have ended before any flush could owe them.
+    fn owe_catch_ups(&mut self) {
+        let now = self.shared.clock.now();
+        self.shared.judge_missed_outages(now);
+
+        let former = std::mem::replace(&mut self.migration_wait, self.shared.migration_wait(now));
+        if let Some(wait) = former.filter(|_| self.migration_wait.is_none()) {
+            self.shared.owe_missed(wait.since);
+        }
     }
 
     fn peer_failed(&mut self, group_key: &str) {

@@ -66,10 +66,10 @@ pub(super) fn finding(loss: &Loss) -> Finding {
         ),
         LossKind::Expired => (
             Code::AlertsExpired,
-            "Firing alerts have already expired when they arrive, so nobody is notified."
-                .to_owned(),
+            "A sender's clock is behind, so its alerts have expired when they arrive.".to_owned(),
             format!(
-                "{detail} The end time advances with each request, so the sender's clock is behind."
+                "{detail} The end time advances with each request. Prometheus' alerts then notify \
+                 two resends late, and those of scripts notify nobody."
             ),
             "Correct the clock of the host that runs Prometheus.",
         ),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use tocsin_core::history::CUT_MARK;
 use tocsin_core::time;
-use tocsin_core::timeline::MutedBy;
+use tocsin_core::timeline::{EndCause, MISSED, MutedBy};
 
 use super::{called, cause};
 use crate::engine::{Delivery, DeliveryState, Handle, Mute, Target};
@@ -182,9 +182,14 @@ pub(super) fn condition(engine: &Handle, delivery: &Delivery) -> Phrase {
             Phrase::new("held: it has expired, but resends may have been missed")
         }
         DeliveryState::Muted(mute) => muted(engine, mute),
+        DeliveryState::Resolved(None) if was_missed(engine, delivery) => Phrase::new(MISSED),
         DeliveryState::Resolved(mute) => Phrase::new(resolved(mute.as_deref())),
         DeliveryState::NoIntegration => Phrase::new("has no integrations"),
     }
+}
+
+fn was_missed(engine: &Handle, delivery: &Delivery) -> bool {
+    engine.alert_times(delivery.alert).is_some_and(|times| EndCause::of(&times) == EndCause::Missed)
 }
 
 fn resolved(mute: Option<&MutedBy>) -> String {

@@ -195,6 +195,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::LEDGER => "ledger".into(),
         kind::HEARTBEAT => "heartbeat".into(),
         kind::RELOAD => "reload".into(),
+        kind::HORIZON => "horizon".into(),
         other => other.to_string().into(),
     }
 }

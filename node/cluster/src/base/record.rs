@@ -32,6 +32,8 @@ pub mod kind {
     pub const RELOAD: Kind = 9;
     /// What an integration is owed for a group; key: destination, integration and group.
     pub const LEDGER: Kind = 10;
+    /// Times before which the cluster may lack alerts that were posted; key: a text.
+    pub const HORIZON: Kind = 11;
 }
 
 /// Time and node of a write. Of two records with the same key the one with the greater stamp is kept; equal stamps mean the same record.

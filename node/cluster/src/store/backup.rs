@@ -23,6 +23,18 @@ pub fn directory(storage: &Path) -> PathBuf {
     storage.join("tocsin")
 }
 
+/// The file by which a restore tells the next start that the records are old.
+#[must_use]
+pub fn restore_mark(storage: &Path) -> PathBuf {
+    directory(storage).join("restored")
+}
+
+/// Whether the records were restored since the last call.
+#[must_use]
+pub fn take_restore_mark(storage: &Path) -> bool {
+    std::fs::remove_file(restore_mark(storage)).is_ok()
+}
+
 /// Whether `name` is that of a snapshot or a log segment.
 #[must_use]
 pub fn is_record_file(name: &str) -> bool {
@@ -56,6 +68,8 @@ pub struct RecordFile {
     pub file: File,
     /// The length of the part that belongs to the state.
     pub bytes: u64,
+    /// Whether it has more than the horizons, which every start writes.
+    pub has_state: bool,
 }
 
 /// Opens and checks the files of the current state, whether or not a node is running.
@@ -63,12 +77,13 @@ pub struct RecordFile {
 /// When a file is unreadable or damaged.
 pub fn open(storage: &Path) -> io::Result<Vec<RecordFile>> {
     let mut files = open_current(&directory(storage))?;
-    let mut counts = RecordCounts::default();
 
     for (age, file) in files.iter_mut().rev().enumerate() {
         let is_being_written = age == 0 && file.name.starts_with("wal-");
         let is_torn = |valid| Ok(is_being_written && !segment::is_damaged(&file.file, valid)?);
+        let mut counts = RecordCounts::default();
         file.bytes = counts.scan(&file.name, &file.file, is_torn)?;
+        file.has_state = counts.0.iter().any(|(of, _)| *of != kind::HORIZON);
     }
     Ok(files)
 }
@@ -76,7 +91,7 @@ pub fn open(storage: &Path) -> io::Result<Vec<RecordFile>> {
 fn open_current(dir: &Path) -> io::Result<Vec<RecordFile>> {
     let open = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        Ok(RecordFile { name, file: File::open(path)?, bytes: 0 })
+        Ok(RecordFile { name, file: File::open(path)?, bytes: 0, has_state: false })
     };
 
     for _ in 0..ATTEMPTS {
@@ -185,7 +200,7 @@ mod tests {
         delete_covered(&dir, 3);
 
         let mut counts = RecordCounts::default();
-        for RecordFile { name, mut file, bytes } in files {
+        for RecordFile { name, mut file, bytes, .. } in files {
             file.rewind().unwrap();
             counts.add(&name, file.take(bytes)).unwrap();
         }

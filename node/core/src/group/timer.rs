@@ -145,8 +145,17 @@ impl Timer {
         let Some(tick) = self.last_tick() else { return };
 
         if self.wait_end > tick.max(joined.received_at).into() {
-            // A closer flush would count as the previous one, and send nothing.
-            self.due = self.due.min(self.wait_end.max(Nanos::after(tick, TICKS_DIFFER)));
+            self.flush_by(self.wait_end);
+        }
+    }
+
+    /// Makes the group due then, unless its next flush is sooner.
+    pub(super) fn flush_by(&mut self, due: Nanos) {
+        // A closer flush would count as the previous one, and send nothing.
+        let earliest = self.last_tick().map(|tick| Nanos::after(tick, TICKS_DIFFER));
+
+        if self.due().is_some() {
+            self.due = self.due.min(earliest.map_or(due, |earliest| earliest.max(due)));
         }
     }
 

@@ -31,6 +31,14 @@ pub(super) struct Sources {
     by_end: [[BTreeSet<(BucketId, SourceEnd)>; 2]; 2],
 }
 
+/// The sources that may inhibit one target.
+#[derive(Clone, Copy)]
+pub(super) struct Eligible {
+    id: BucketId,
+    /// How many sides of [`Sources::by_end`] count.
+    sides: usize,
+}
+
 type BucketId = usize;
 
 /// The greatest is the source that ends last; among equals, the one with the smallest fingerprint.
@@ -113,17 +121,38 @@ impl Sources {
         self.rules.get(rule).and_then(|rule| rule.get(&hash)).map_or(&[], Vec::as_slice)
     }
 
-    /// Of the found buckets, in the one with these values: the firing source that ends last.
-    pub(super) fn firing(
+    /// Of the found buckets, the one with these values.
+    pub(super) fn eligible(
         &self,
         found: &[BucketId],
         values: &[u8],
         target_is_two_sided: bool,
+    ) -> Option<Eligible> {
+        let id = *found.iter().find(|id| *self.buckets[**id].values == *values)?;
+
+        Some(Eligible { id, sides: if target_is_two_sided { 1 } else { 2 } })
+    }
+
+    /// A source whose own start and end enclose that time.
+    pub(super) fn fired_at(&self, eligible: Eligible, at: Timestamp) -> Option<Fingerprint> {
+        let has_started = |source: &Fingerprint| {
+            self.alerts.get(source).is_some_and(|source| source.times.starts_at <= at)
+        };
+
+        self.by_end[..eligible.sides].iter().flatten().find_map(|set| {
+            let sources = latest_first(set, eligible.id).take_while(|(end, _)| at <= end.get());
+            sources.map(|(_, Reverse(source))| source).find(has_started)
+        })
+    }
+
+    /// The firing source that ends last.
+    pub(super) fn firing(
+        &self,
+        Eligible { id, sides }: Eligible,
         now: Timestamp,
         coverage: &IngestCoverage,
     ) -> Option<Fingerprint> {
-        let id = *found.iter().find(|id| *self.buckets[**id].values == *values)?;
-        let sides = &self.by_end[..if target_is_two_sided { 1 } else { 2 }];
+        let sides = &self.by_end[..sides];
         let last = sides.iter().flatten().filter_map(|set| latest_first(set, id).next()).max()?;
         if now < last.0.get() {
             return Some(last.1.0);

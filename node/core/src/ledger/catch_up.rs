@@ -13,6 +13,13 @@ impl Ledger {
         }
     }
 
+    /// Treats the incident as that of a catch-up, because all its outages are over.
+    pub(super) fn outdate_incident(&mut self) {
+        let opened = self.rows.values().map(|row| row.opened);
+
+        self.catch_up_at = opened.fold(self.catch_up_at, Moment::max);
+    }
+
     /// The live alerts follow the close of a catch-up without waiting for a flush.
     pub fn owe_unlisted(
         &mut self,

@@ -1,4 +1,5 @@
-//! Which alerts the receiver has confirmed. People are told this; no rule of delivery reads it.
+//! Which alerts the receiver has confirmed. People are told this, and only the catch-up of a missed
+//! outage depends on it.
 
 use jiff::Timestamp;
 

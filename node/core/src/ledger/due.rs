@@ -59,6 +59,10 @@ impl Ledger {
         let resolved = if waits { Vec::new() } else { group.hashes(is_resolved) };
 
         let reason = self.reason(&firing, &resolved, group, policy)?;
+        if self.awaits_resends(group) && !firing.iter().any(|hash| self.owes(*hash)) {
+            return None;
+        }
+
         // A fallback gets its alerts between flushes, whenever an attempt has failed.
         let is_urgent = reason == Reason::First
             || self.needs_correction()

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::{Ledger, Moment, Row};
 use crate::firing_period::Gap;
 use crate::label::AlertHash;
-use crate::notification::{GroupState, MemberState, MuteCause, Policy};
+use crate::notification::{GroupState, MemberState, MuteCause, Policy, Status};
 use crate::time;
 
 /// How long a finished row overrides older copies of itself.
@@ -90,6 +90,23 @@ impl Ledger {
         self.update(hash, moment, Row::owe);
     }
 
+    /// Owes firing for an outage that began at `starts_at` and has arrived only as a resolution,
+    /// unless the ledger has had that outage, or may have forgotten it.
+    pub fn owe_missed_outage(&mut self, hash: AlertHash, starts_at: Timestamp, moment: Moment) {
+        let began = Moment::at(starts_at);
+        if self.pruned >= began {
+            return;
+        }
+
+        self.update(hash, moment, |row| {
+            if !row.is_known() && !row.is_owed() && row.owed.max(row.notified) < began {
+                // Every node computes the same episode, so the outage is owed only once.
+                row.episode = row.episode.max(began);
+                row.owe();
+            }
+        });
+    }
+
     /// Roughly since when the oldest owed firing among these alerts could have been sent. An alert
     /// that has missed the message of its flush waits for the next flush.
     #[must_use]
@@ -115,24 +132,41 @@ impl Ledger {
         self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at))
     }
 
-    /// The alert has expired and fired anew. That is news if a flush was due in between, although
-    /// the flush may have found the alert held, or may never have run.
-    pub fn note_gap(
+    /// These alerts have expired and fired anew. That is news if a flush was due in between,
+    /// although the flush may have found the alert held, or may never have run.
+    pub fn note_gaps(
         &mut self,
-        hash: AlertHash,
-        gap: Gap,
-        group_interval: Duration,
+        gaps: &[(AlertHash, Gap)],
+        group: &GroupState<'_>,
+        policy: &Policy,
         moment: Moment,
     ) {
+        let mut renewed = HashSet::new();
+        for (hash, gap) in gaps {
+            if self.knows(*hash) && self.had_flush_in(*gap, policy.group_interval) {
+                self.mark_stale(*hash, gap.posted_at, moment);
+                renewed.extend((!self.knows(*hash)).then_some(*hash));
+            }
+        }
+
+        let keeps_incident = |member: &MemberState| {
+            member.status == Status::Firing
+                && !renewed.contains(&member.hash)
+                && self.may_be_in_incident(member.hash)
+        };
+        if !renewed.is_empty() && !group.members.iter().any(keeps_incident) {
+            self.outdate_incident();
+        }
+    }
+
+    fn had_flush_in(&self, gap: Gap, group_interval: Duration) -> bool {
         let next_tick = |tick| time::next_step(tick, group_interval, gap.expired_at);
         let has_tick = |tick: Timestamp| {
             (if tick < gap.expired_at { next_tick(tick) } else { tick }) < gap.posted_at
         };
 
-        let is_long = time::since(gap.posted_at, gap.expired_at) >= group_interval;
-        if is_long || self.ticks().max().is_some_and(has_tick) {
-            self.mark_stale(hash, gap.posted_at, moment);
-        }
+        time::since(gap.posted_at, gap.expired_at) >= group_interval
+            || self.ticks().max().is_some_and(has_tick)
     }
 
     /// What the receiver was told before `at` is stale, as when an acknowledgement has ended.

@@ -34,6 +34,7 @@ impl Ledger {
             may_be_unmuted && !member.is_resolved()
         };
         if group.members.iter().any(may_be_live)
+            || self.awaits_resends(group)
             || self.is_served(group, policy)
             || self.message(group, policy, Scope::Everything).is_some()
         {
@@ -49,6 +50,15 @@ impl Ledger {
                 self.update(*hash, moment, |row| row.opened = row.opened.max(opened));
             }
         }
+    }
+
+    /// Whether an imported incident has an alert that its source has yet to resend. Any message
+    /// would then omit that alert, and might close the incident.
+    pub(super) fn awaits_resends(&self, group: &GroupState<'_>) -> bool {
+        let open_rows = || self.rows.keys().filter(|hash| self.is_open(**hash)).count();
+        let open_members = || group.members.iter().filter(|one| self.is_open(one.hash)).count();
+
+        group.awaits_resends && open_members() < open_rows()
     }
 
     /// Whether the last confirmed message, or a later attempt, has listed the alert as firing.

@@ -71,7 +71,14 @@ fn moment(look: usize, step: u64) -> Moment {
 }
 
 fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
-    GroupState { members, tick: at(look), now: at(look), is_resumed: false, differs_since: None }
+    GroupState {
+        members,
+        tick: at(look),
+        now: at(look),
+        is_resumed: false,
+        awaits_resends: false,
+        differs_since: None,
+    }
 }
 
 fn members(look: usize, states: &Look) -> Vec<MemberState> {

@@ -1,5 +1,6 @@
 //! Times for tables with many rows: a [`Timestamp`] takes 16 bytes.
 
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -18,6 +19,12 @@ impl From<Timestamp> for PackedTime {
     fn from(at: Timestamp) -> Self {
         let seconds = at.as_second();
         Self { high: (seconds >> 32) as i8, low: seconds as u32, nanos: at.subsec_nanosecond() }
+    }
+}
+
+impl fmt::Debug for PackedTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.get().fmt(f)
     }
 }
 

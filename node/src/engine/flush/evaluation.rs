@@ -204,6 +204,7 @@ impl Flush {
                 let is_own = !moved.contains(&member.alert);
                 if state.ends_at().is_some()
                     && is_own
+                    && !mutes.awaits_resends(&alert)
                     && shared.was_active(active, route, &alert, batch.tick)
                 {
                     evaluation.found.missed.push((hash, times.received_at));

@@ -111,6 +111,9 @@ impl Flush {
 
         self.shared.dispatch.set_activity(self.batch.id, self.activity(members, ledgers));
         self.shared.wake(&[self.batch.id]);
+        if let Some(wait) = self.shared.migration_wait(self.found.at) {
+            self.shared.dispatch.flush_by(self.batch.id, wait.until);
+        }
     }
 
     fn activity(&self, members: &[MemberState], ledgers: &[Ledger]) -> Activity {
@@ -204,12 +207,14 @@ impl Flush {
     pub(super) fn state<'a>(&self, members: &'a [MemberState]) -> GroupState<'a> {
         let view = self.shared.cluster.view();
         let differing = view.me().and_then(|me| me.config).filter(|_| view.has_mixed_configs());
+        let now = self.shared.clock.now();
 
         GroupState {
             members,
             tick: self.batch.tick,
-            now: self.shared.clock.now(),
+            now,
             is_resumed: self.is_resumed(),
+            awaits_resends: self.shared.migration_wait(now).is_some(),
             differs_since: differing.map(|config| Moment(config.loaded_hlc)),
         }
     }

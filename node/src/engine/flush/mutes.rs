@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_core::firing_period;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
+use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::{OutOfHours, Suppression, out_of_hours};
 use tocsin_core::notification::{MemberState, MuteCause, Status};
 use tocsin_core::resolution::{self, IngestCoverage};
@@ -24,6 +26,9 @@ pub(super) struct Mutes<'a> {
     now: Timestamp,
     coverage: IngestCoverage,
     escalation: Option<Escalation<'a>>,
+    /// During the wait after a migration: its beginning, and the alerts that need not wait, because
+    /// a receiver has them already.
+    migration: Option<(Timestamp, HashSet<AlertHash>)>,
     /// The time intervals that mute the group.
     pub(super) closed: Option<OutOfHours>,
     /// For the event recorder; empty unless it is on.
@@ -57,7 +62,11 @@ impl<'a> Mutes<'a> {
         let now = shared.clock.now();
         let coverage = shared.coverage();
         let escalation = Escalation::of(shared, active, route, now);
-        Self { flush, now, coverage, escalation, closed, events: Vec::new(), over: Vec::new() }
+        let notified = || flush.ledgers().iter().flat_map(Ledger::needed).collect();
+        let migration = shared.migration_wait(now).map(|wait| (wait.since, notified()));
+
+        let (events, over) = (Vec::new(), Vec::new());
+        Self { flush, now, coverage, escalation, migration, closed, events, over }
     }
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
@@ -93,8 +102,16 @@ impl<'a> Mutes<'a> {
         all.iter().filter_map(|silence| silence.ended_at(self.now)).max()
     }
 
+    /// Whether the alert is from before a migration, and its inhibiting alert may yet be resent.
+    pub(super) fn awaits_resends(&self, alert: &AlertRef<'_>) -> bool {
+        self.migration.as_ref().is_some_and(|(migrated_at, notified)| {
+            alert.times().starts_at < *migrated_at && !notified.contains(&alert.hash_xx())
+        })
+    }
+
     fn is_waiting(&self, alert: &AlertRef<'_>) -> bool {
-        self.escalation.as_ref().is_some_and(|one| self.now < one.due_at(alert, self.now))
+        self.awaits_resends(alert)
+            || self.escalation.as_ref().is_some_and(|one| self.now < one.due_at(alert, self.now))
     }
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.

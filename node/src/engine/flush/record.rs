@@ -36,9 +36,7 @@ impl Flush {
         for (hash, at) in &self.found.unacknowledged {
             view.ledger.mark_stale(*hash, *at, moment);
         }
-        for (hash, gap) in &self.found.gaps {
-            view.ledger.note_gap(*hash, *gap, route.group_interval, moment);
-        }
+        view.ledger.note_gaps(&self.found.gaps, group, &policy, moment);
         for hash in self.resolved_elsewhere(integration, &view.ledger) {
             view.ledger.forget(hash, moment);
         }

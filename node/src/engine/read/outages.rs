@@ -75,6 +75,9 @@ pub struct OutageView {
     pub mutes: Vec<String>,
     /// Some of its events are no longer known.
     pub incomplete: bool,
+    /// Its last alert has arrived only as a resolution.
+    #[serde(default)]
+    pub arrived_after_end: bool,
 }
 
 impl OutageView {
@@ -86,14 +89,16 @@ impl OutageView {
         let fallback =
             format!("the fallback of {receiver} by {}", self.fallback_notified.join(", "));
 
-        match (self.notified.is_empty(), self.fallback_notified.is_empty()) {
+        let text = match (self.notified.is_empty(), self.fallback_notified.is_empty()) {
             (false, true) => own,
             (false, false) => format!("{own}; {fallback}"),
             (true, false) => format!("only {fallback}"),
             (true, true) if self.incomplete => format!("no longer known ({receiver})"),
             (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
             (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
-        }
+        };
+
+        if self.arrived_after_end { format!("{text}; {}", timeline::MISSED) } else { text }
     }
 
     /// How the outage has ended.
@@ -278,7 +283,7 @@ impl Shared {
             ends_at: outage.end.map(|(at, _)| at),
             state: match outage.end {
                 None => "firing",
-                Some((_, EndCause::Resolved)) => "resolved",
+                Some((_, EndCause::Resolved | EndCause::Missed)) => "resolved",
                 Some((_, EndCause::Expired)) => "expired",
                 Some((_, EndCause::Unknown)) => "ended",
             }
@@ -291,6 +296,7 @@ impl Shared {
             acknowledged_by: outage.owners.iter().map(ToString::to_string).collect(),
             mutes: outage.mutes.iter().map(ToString::to_string).collect(),
             incomplete: outage.is_incomplete,
+            arrived_after_end: outage.end.is_some_and(|(_, cause)| cause == EndCause::Missed),
         })
     }
 }

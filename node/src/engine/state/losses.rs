@@ -1,21 +1,14 @@
 //! Alerts and notifications that this node has recently lost, for its findings. Failed requests and
 //! refused posts have records of their own.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use tocsin_core::alert::{Alert, Times};
-use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
 
 /// Further losses of a kind are only logged.
 const LOSSES_MAX: usize = 5;
-const SUSPECTS_MAX: usize = 1024;
-const SUSPECTED_FOR: Duration = Duration::from_secs(15 * 60);
-/// A script may resend a resolution with the present time as its end.
-const LAG_MIN: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LossKind {
@@ -56,15 +49,6 @@ pub(crate) struct Loss {
 #[derive(Default)]
 pub(in crate::engine) struct Losses {
     recent: Mutex<Vec<Loss>>,
-    suspects: Mutex<BTreeMap<Fingerprint, Suspect>>,
-}
-
-/// An alert whose past end has advanced. Two senders of one resolution can cause that once.
-struct Suspect {
-    starts_at: Timestamp,
-    ends_at: Timestamp,
-    advances: u32,
-    advanced_at: Timestamp,
 }
 
 impl Losses {
@@ -88,50 +72,6 @@ impl Losses {
             let subject = subject.to_owned();
             recent.push(Loss { kind, subject, detail, since: now, last_at: now });
         }
-    }
-
-    /// Notes a loss if the alert's end is past and keeps advancing, as with a sender whose clock is
-    /// behind. A resolution that is sent again keeps its end.
-    pub(in crate::engine) fn observe_post(
-        &self,
-        fingerprint: Fingerprint,
-        posted: &Alert,
-        stored: impl FnOnce() -> Option<Times>,
-        now: Timestamp,
-    ) {
-        let lag = time::since(now, posted.ends_at);
-        let advances =
-            |stored: Times| stored.ends_at <= stored.received_at && stored.ends_at < posted.ends_at;
-        if lag < LAG_MIN || !stored().is_some_and(advances) {
-            return;
-        }
-
-        if self.count_advance(fingerprint, posted, now) >= 3 {
-            let name = posted.labels.get("alertname");
-            let detail = format!("The end time of {name:?} was {} in the past.", time::span(lag));
-            self.note(LossKind::Expired, "", &detail, now);
-        }
-    }
-
-    fn count_advance(&self, fingerprint: Fingerprint, posted: &Alert, now: Timestamp) -> u32 {
-        let Alert { starts_at, ends_at, .. } = *posted;
-        let first = || Suspect { starts_at, ends_at, advances: 1, advanced_at: now };
-
-        let mut suspects = self.suspects.lock();
-        if suspects.len() >= SUSPECTS_MAX && !suspects.contains_key(&fingerprint) {
-            // The suspects are a sample. Freeing one place is enough, and takes constant time.
-            let is_stale = |one: &Suspect| time::since(now, one.advanced_at) > SUSPECTED_FOR;
-            let next = suspects.range(fingerprint..).next().filter(|(_, one)| is_stale(one));
-            let Some(stale) = next.map(|(stale, _)| *stale) else { return 0 };
-            suspects.remove(&stale);
-        }
-
-        let suspect = suspects.entry(fingerprint).or_insert_with(first);
-        if suspect.ends_at < ends_at {
-            let advances = if suspect.starts_at == starts_at { suspect.advances + 1 } else { 1 };
-            *suspect = Suspect { advances: advances.min(3), ..first() };
-        }
-        if suspect.advanced_at == now { suspect.advances } else { 0 }
     }
 
     pub(in crate::engine) fn recent(&self, now: Timestamp) -> Vec<Loss> {

@@ -3,6 +3,7 @@
 mod coverage;
 pub(super) mod event_data;
 pub(super) mod groups;
+pub(super) mod horizons;
 pub(super) mod ledgers;
 pub(super) mod limits;
 pub(in crate::engine) mod losses;

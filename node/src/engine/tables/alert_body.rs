@@ -7,6 +7,8 @@ use tocsin_cluster::Malformed;
 use tocsin_core::alert::{Alert, Times};
 use tocsin_core::firing_period::{Continuity, Gap};
 use tocsin_core::label;
+use tocsin_core::missed_outage::{MissedOutage, Stage};
+use tocsin_core::slow_clock::AdvancingEnd;
 use tocsin_core::time::{Offset, Offsets};
 
 use super::body::{
@@ -57,6 +59,83 @@ struct TimesBody {
     gap_expired_at: Option<Time>,
     #[prost(message, optional, tag = "16")]
     gap_posted_at: Option<Time>,
+    #[prost(message, optional, tag = "17")]
+    missed_outage: Option<MissedOutageBody>,
+    #[prost(message, optional, tag = "18")]
+    advancing_end: Option<AdvancingEndBody>,
+}
+
+/// See [`MissedOutage`].
+#[derive(Clone, PartialEq, Message)]
+struct MissedOutageBody {
+    #[prost(message, optional, tag = "1")]
+    starts_at: Option<Time>,
+    #[prost(message, optional, tag = "2")]
+    ends_at: Option<Time>,
+    #[prost(message, optional, tag = "3")]
+    arrived_at: Option<Time>,
+    /// 0 posted, 1 resent, 2 due, 3 quiet.
+    #[prost(uint32, tag = "4")]
+    stage: u32,
+}
+
+impl MissedOutageBody {
+    fn new(outage: MissedOutage) -> Self {
+        Self {
+            starts_at: Some(outage.starts_at.get().into()),
+            ends_at: Some(outage.ends_at.get().into()),
+            arrived_at: Some(outage.arrived_at.get().into()),
+            stage: match outage.stage {
+                Stage::Posted => 0,
+                Stage::Resent => 1,
+                Stage::Due => 2,
+                Stage::Quiet => 3,
+            },
+        }
+    }
+
+    fn read(self) -> Result<MissedOutage, Malformed> {
+        Ok(MissedOutage {
+            starts_at: moment(self.starts_at, "missedOutage.startsAt")?.into(),
+            ends_at: moment(self.ends_at, "missedOutage.endsAt")?.into(),
+            arrived_at: moment(self.arrived_at, "missedOutage.arrivedAt")?.into(),
+            stage: match self.stage {
+                0 => Stage::Posted,
+                1 => Stage::Resent,
+                2 => Stage::Due,
+                _ => Stage::Quiet,
+            },
+        })
+    }
+}
+
+/// See [`AdvancingEnd`].
+#[derive(Clone, PartialEq, Message)]
+struct AdvancingEndBody {
+    #[prost(message, optional, tag = "1")]
+    starts_at: Option<Time>,
+    #[prost(message, optional, tag = "2")]
+    ends_at: Option<Time>,
+    #[prost(uint32, tag = "3")]
+    advances: u32,
+}
+
+impl AdvancingEndBody {
+    fn new(end: AdvancingEnd) -> Self {
+        Self {
+            starts_at: Some(end.starts_at.get().into()),
+            ends_at: Some(end.ends_at.get().into()),
+            advances: end.advances.into(),
+        }
+    }
+
+    fn read(self) -> Result<AdvancingEnd, Malformed> {
+        Ok(AdvancingEnd {
+            starts_at: moment(self.starts_at, "advancingEnd.startsAt")?.into(),
+            ends_at: moment(self.ends_at, "advancingEnd.endsAt")?.into(),
+            advances: u8::try_from(self.advances).unwrap_or(u8::MAX),
+        })
+    }
 }
 
 /// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
@@ -114,6 +193,8 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
             since: optional_moment(times.period_since, "periodSince")?,
             fired_at: optional_moment(times.fired_at, "firedAt")?,
             gap,
+            missed_outage: times.missed_outage.map(MissedOutageBody::read).transpose()?,
+            advancing_end: times.advancing_end.map(AdvancingEndBody::read).transpose()?,
         },
         timeout: times.timeout,
         explicit_end: times.explicit_end,
@@ -182,6 +263,12 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             message::encode(15, &Time::from(gap.expired_at), out);
             message::encode(16, &Time::from(gap.posted_at), out);
         }
+        if let Some(outage) = continuity.missed_outage {
+            message::encode(17, &MissedOutageBody::new(outage), out);
+        }
+        if let Some(end) = continuity.advancing_end {
+            message::encode(18, &AdvancingEndBody::new(end), out);
+        }
         // Last, since a repeat moves them: see [`fixed_len`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
             message::encode(tag, &Time::from(at), out);
@@ -221,6 +308,17 @@ mod tests {
                 since: Some(at(1, 2)),
                 fired_at: Some(at(3, 4)),
                 gap: Some(Gap { expired_at: at(5, 6), posted_at: at(7, 8) }),
+                missed_outage: Some(MissedOutage {
+                    starts_at: at(9, 1).into(),
+                    ends_at: at(9, 2).into(),
+                    arrived_at: at(9, 3).into(),
+                    stage: Stage::Due,
+                }),
+                advancing_end: Some(AdvancingEnd {
+                    starts_at: at(9, 4).into(),
+                    ends_at: at(9, 5).into(),
+                    advances: 1,
+                }),
             },
             timeout: true,
             explicit_end: false,
@@ -244,6 +342,8 @@ mod tests {
             fired_at: time(at(3, 4)),
             gap_expired_at: time(at(5, 6)),
             gap_posted_at: time(at(7, 8)),
+            missed_outage: times.continuity.missed_outage.map(MissedOutageBody::new),
+            advancing_end: times.continuity.advancing_end.map(AdvancingEndBody::new),
             settled: true,
             ..TimesBody::default()
         };

@@ -6,6 +6,7 @@ pub(super) mod body;
 pub(super) mod heartbeat_body;
 pub(super) mod history;
 mod history_body;
+pub(super) mod horizons;
 mod joined;
 pub(super) mod keyed;
 pub(super) mod ledger;
@@ -31,6 +32,7 @@ use tocsin_service::clock::Clock;
 
 use alerts::AlertTable;
 use history::HistoryTable;
+use horizons::HorizonTable;
 use ledger::LedgerTable;
 use nflog::LogTable;
 use notified::NotifiedTable;
@@ -50,6 +52,7 @@ pub struct Tables {
     pub(super) timelines: Arc<TimelineTable>,
     pub(super) heartbeats: Arc<OpaqueTable>,
     pub(super) reloads: Arc<ReloadTable>,
+    pub(super) horizons: HorizonTable,
     pub(super) group_keys: Arc<GroupKeys>,
 }
 
@@ -78,6 +81,7 @@ impl Tables {
             timelines: Arc::default(),
             heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
+            horizons: HorizonTable::new(),
             group_keys,
         }
     }
@@ -95,6 +99,7 @@ impl Tables {
             (kind::TIMELINE, Arc::clone(&self.timelines) as _),
             (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),
             (kind::RELOAD, Arc::clone(&self.reloads) as _),
+            (kind::HORIZON, Arc::clone(&self.horizons.0) as _),
         ]
     }
 }

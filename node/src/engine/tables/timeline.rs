@@ -433,6 +433,7 @@ pub(in crate::engine) fn events(timeline: &Timeline) -> Vec<TimelineEventBody> {
                     EndCause::Unknown => 0,
                     EndCause::Resolved => 1,
                     EndCause::Expired => 2,
+                    EndCause::Missed => 3,
                 };
                 TimelineEventBody { cause, ..body(1, "") }
             }
@@ -482,6 +483,7 @@ fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
             1 => EventKind::Ended(match body.cause {
                 1 => EndCause::Resolved,
                 2 => EndCause::Expired,
+                3 => EndCause::Missed,
                 _ => EndCause::Unknown,
             }),
             2 => EventKind::Muted(MutedBy::Silence {

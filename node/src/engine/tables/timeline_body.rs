@@ -101,7 +101,7 @@ pub(in crate::engine) struct TimelineEventBody {
     /// The silence says that its author has taken the alert.
     #[prost(bool, tag = "7")]
     pub(in crate::engine) is_acknowledgement: bool,
-    /// Of an end: 0 not known, 1 resolved by its source, 2 expired.
+    /// Of an end: 0 not known, 1 resolved by its source, 2 expired, 3 arrived after its end.
     #[prost(uint32, tag = "8")]
     pub(in crate::engine) cause: u32,
 }

@@ -12,6 +12,7 @@ use tocsin_cluster::sim::{Disk, Hub, address, ip};
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::MatchOp;
+use tocsin_core::sender::Sender;
 use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
@@ -36,6 +37,11 @@ pub(super) struct Steps {
 /// Where every test begins.
 pub(super) fn epoch() -> Timestamp {
     "2026-11-24T10:00:00Z".parse().unwrap()
+}
+
+/// That many seconds after the [`epoch`].
+pub(super) fn at(second: i64) -> Timestamp {
+    epoch() + jiff::SignedDuration::from_secs(second)
 }
 
 impl Clock for Steps {
@@ -257,6 +263,13 @@ impl World {
         }
     }
 
+    /// As [`World::run`], for what the engine does once a second.
+    pub(super) async fn run_by_seconds(&self, nodes: &[&TestNode], seconds: u32) {
+        for _ in 0..seconds {
+            self.run(nodes, Duration::from_secs(1)).await;
+        }
+    }
+
     /// Runs until no task is runnable. No clock moves, and only a node on real files is waited for.
     async fn run_until_idle(&self, nodes: &[&TestNode]) {
         sim::run_until_idle().await;
@@ -352,6 +365,18 @@ pub(super) fn input(text: &str, starts_at: Timestamp) -> AlertInput {
         ends_at: Some(time::add(epoch(), Duration::from_secs(7 * 86_400))),
         ..AlertInput::default()
     }
+}
+
+/// Posts an alert as that sender, with its start and end in seconds since the [`epoch`].
+pub(super) async fn post_from(
+    node: &TestNode,
+    sender: Sender,
+    alert: &str,
+    start: i64,
+    end: Option<i64>,
+) {
+    let alert = AlertInput { ends_at: end.map(at), sender, ..input(alert, at(start)) };
+    node.handle.post_alerts(ApiVersion::V2, vec![alert]).await;
 }
 
 /// Hours, minutes, seconds.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use tocsin_cluster::Table as _;
+use tocsin_cluster::{Table as _, Writer};
 use tocsin_core::alert::Alert;
 use tocsin_core::consumer::{AlertConsumer, AlertSize, LoadedTeams, Membership};
 use tocsin_core::label::{Fingerprint, LABELS_MAX, Labels};
@@ -61,7 +61,12 @@ impl<'a> Admission<'a> {
         Self { shared, active, teams, version, now, refused: BTreeMap::new(), outgrown: None }
     }
 
-    pub(super) fn check(&mut self, fingerprint: Fingerprint, alert: Alert) -> Option<Admitted> {
+    pub(super) fn check(
+        &mut self,
+        writer: &mut Writer<'_>,
+        fingerprint: Fingerprint,
+        alert: Alert,
+    ) -> Option<Admitted> {
         let tables = &self.shared.tables;
         // A resolved alert that has left its groups needs their room again when it fires.
         let fires = alert.ends_at > self.now;
@@ -87,6 +92,7 @@ impl<'a> Admission<'a> {
             let first = || RefusedAlerts { count: 0, first_consumer: consumer.name() };
             self.refused.entry(cause).or_insert_with(first).count += 1;
             self.shared.metrics.invalid(self.version);
+            self.shared.note_refusal(writer, alert.labels.get("alertname"), self.now);
         }
         None
     }

@@ -14,6 +14,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::MatchOp;
 use tocsin_core::quota::Quota;
 use tocsin_core::resolution::{self, IngestCoverage};
+use tocsin_core::sender::Sender;
 use tocsin_core::time;
 use tracing::{error, info, warn};
 
@@ -145,7 +146,10 @@ fn step(
     match source.lost.filter(|_| pulse == HeartbeatState::Lost) {
         // The heartbeat may be back on the other side of a split.
         Some(lost) => shared.tables.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
-        None => ingest::store(shared, writer, alert.labels.fingerprint(), alert, now, keep),
+        None => {
+            let alert = (alert.labels.fingerprint(), alert);
+            ingest::store(shared, writer, alert, Sender::Script, now, keep);
+        }
     }
     Some(pulse)
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_cluster::{Durability, Writer};
-use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
+use tocsin_core::alert::{Alert, AlertInput, IntakeRules, Times};
 use tocsin_core::firing_period::{self, Continuity, Gap};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::time;
+use tocsin_core::missed_outage::MissedOutage;
+use tocsin_core::sender::Sender;
+use tocsin_core::{slow_clock, time};
 use tocsin_service::clock::local_zone;
 use tracing::warn;
 
@@ -58,8 +60,9 @@ pub(in crate::engine) async fn post(
     for input in inputs {
         let fires = input.ends_at.is_none_or(|end| now < end);
         shared.metrics.received(version, fires);
+        let sender = input.sender;
         match input.accept(&rules, now) {
-            Ok(alert) => accepted.push((alert.labels.fingerprint(), alert)),
+            Ok(alert) => accepted.push((alert.labels.fingerprint(), alert, sender)),
             Err(invalid) => {
                 shared.metrics.invalid(version);
                 if posted.invalid.len() < REASONS_MAX {
@@ -75,15 +78,18 @@ pub(in crate::engine) async fn post(
     let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
     let write = |writer: &mut Writer<'_>| {
         let mut admission = Admission::new(shared, &active, version, now);
-        for (fingerprint, alert) in accepted {
-            let Some(Admitted { alert, reserved_bytes }) = admission.check(fingerprint, alert)
+        for (fingerprint, mut alert, sender) in accepted {
+            if alert.explicit_end {
+                read_end(shared, (fingerprint, &mut alert), sender, &rules, now);
+            }
+
+            let Some(Admitted { alert, reserved_bytes }) =
+                admission.check(writer, fingerprint, alert)
             else {
                 continue;
             };
             if shared.admits(&alert.labels, fingerprint, now) {
-                let stored = || shared.tables.alerts.with(fingerprint, |alert| alert.times());
-                shared.losses.observe_post(fingerprint, &alert, stored, now);
-                store(shared, writer, fingerprint, alert, now, keep);
+                store(shared, writer, (fingerprint, alert), sender, now, keep);
                 posted.has_stored = true;
                 if let Some(bytes) = reserved_bytes {
                     shared.tables.alerts.reserve(fingerprint, bytes);
@@ -98,6 +104,7 @@ pub(in crate::engine) async fn post(
                      --alerts.per-alertname-limit"
                 );
                 shared.note_loss(LossKind::NameLimit, "", alertname);
+                shared.note_refusal(writer, alertname, now);
             }
         }
         admission
@@ -110,28 +117,66 @@ pub(in crate::engine) async fn post(
     posted
 }
 
+/// Reads a post that looks like a resolution. The post may also report a missed outage, or be
+/// the firing post of a sender whose clock is slow.
+fn read_end(
+    shared: &Shared,
+    (fingerprint, posted): (Fingerprint, &mut Alert),
+    sender: Sender,
+    rules: &IntakeRules,
+    now: Timestamp,
+) {
+    let post = posted.times();
+    let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
+    let clock = stored.map(|stored| slow_clock::read(&post, &stored, now)).unwrap_or_default();
+    posted.continuity.advancing_end = clock.kept;
+
+    if clock.fires_for.is_some() {
+        let name = posted.labels.get("alertname");
+        let lag = time::span(time::since(now, post.ends_at));
+        let detail = format!("The end time of {name:?} was {lag} in the past.");
+        shared.note_loss(LossKind::Expired, "", &detail);
+    }
+
+    if let Some(length) = clock.fires_for.filter(|_| sender == Sender::Evaluator) {
+        posted.ends_at = time::add(now, length.max(rules.resolve_timeout));
+        (posted.timeout, posted.explicit_end) = (true, false);
+    } else {
+        posted.continuity.missed_outage =
+            MissedOutage::after_resolution(&post, sender, stored.as_ref(), now);
+    }
+}
+
 /// Merges an alert with the stored one and writes it; its record outlives it by `keep`.
 pub(in crate::engine) fn store(
     shared: &Shared,
     writer: &mut Writer<'_>,
-    fingerprint: Fingerprint,
-    posted: Alert,
+    (fingerprint, posted): (Fingerprint, Alert),
+    sender: Sender,
     now: Timestamp,
     keep: Duration,
 ) {
     let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
-    let alert = match &stored {
-        Some(stored) => {
-            let is_new_period =
-                firing_period::is_new(stored, &posted.times(), || shared.coverage(), now);
+    let alert = match stored {
+        Some(mut stored) => {
+            let post = posted.times();
+            let gap = if sender.begins_anew(&post, &stored, now) {
+                // The former outage has ended at an unknown time after its last post.
+                let ends_at = stored.updated_at.min(post.starts_at).min(now);
+                stored = Times { ends_at, settled: true, ..stored };
+                Some(Gap { expired_at: stored.starts_at, posted_at: now })
+            } else {
+                Gap::before(&post, &stored, || shared.may_lack_posts(&stored), now)
+            };
+
+            let is_new_period = firing_period::is_new(&stored, &post, || shared.coverage(), now);
             if is_new_period {
                 silence_edits::end_acknowledgements(shared, writer, fingerprint, now, now);
             }
 
-            let gap = Gap::before(&posted.times(), stored, || shared.may_lack_posts(stored), now);
-            let merged = posted.merged_with(stored, now);
+            let merged = posted.merged_with(&stored, now);
             let continuity =
-                Continuity::after_post(stored, &merged.times(), is_new_period, gap, now);
+                Continuity::after_post(&stored, &merged.times(), is_new_period, gap, now);
             Alert { continuity, ..merged }
         }
         None => {

@@ -273,6 +273,7 @@ fn summarize(engine: &Handle, view: &mut OutageView, run: &[&Outage]) {
     if let Some(last) = last.and_then(|last| engine.describe_outage(last)) {
         view.ends_at = last.ends_at;
         view.state = last.state;
+        view.arrived_after_end = last.arrived_after_end;
     }
 
     let mut alerts = Vec::from_iter(run.iter().flat_map(|outage| &outage.alerts));

@@ -125,13 +125,17 @@ fn an_alert_that_fires_anew_is_notified_once_if_a_flush_was_due_in_its_gap() {
         flush(&mut ledger, 0, &[firing(0)], &pager(), Delivery::Arrives);
         let gap = Gap { expired_at: second(from), posted_at: second(to) };
 
-        let counts = [3, 4].map(|look| {
-            ledger.note_gap(AlertHash(0), gap, pager().group_interval, moment(look, 0));
-            let (messages, _) = flush(&mut ledger, look, &[firing(0)], &pager(), Delivery::Arrives);
-            assert!(messages.iter().all(|content| content.resolved.is_empty()));
-            messages.len()
+        let reasons = [3, 4].map(|look| {
+            let members = [firing(0)];
+            let gaps = [(AlertHash(0), gap)];
+            ledger.note_gaps(&gaps, &group(look, &members), &pager(), moment(look, 0));
+            let (messages, _) = flush(&mut ledger, look, &members, &pager(), Delivery::Arrives);
+            Vec::from_iter(messages.iter().map(|content| content.reason))
         });
-        assert_eq!(counts, [usize::from(is_news), 0], "{from}..{to}");
+
+        // The former incident is closed first, or the alert would page nobody.
+        let news = if is_news { vec![Reason::AllResolved, Reason::First] } else { Vec::new() };
+        assert_eq!(reasons, [news, Vec::new()], "{from}..{to}");
     }
 }
 

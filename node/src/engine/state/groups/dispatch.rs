@@ -14,7 +14,7 @@ use tocsin_core::log_key::LogKey;
 use tocsin_core::mute::{Suppression, out_of_hours};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::resolution::{self, IngestCoverage};
-use tocsin_core::route::{Route, Routes};
+use tocsin_core::route::{Route, RouteIndex, Routes};
 use tocsin_service::host;
 use tokio::sync::watch;
 
@@ -189,6 +189,26 @@ impl Dispatch {
     /// An alert of a quiet group is active from `at` on.
     pub(in crate::engine) fn wake(&self, group: GroupId, at: Timestamp) {
         self.lock().groups.wake(group, at);
+    }
+
+    /// Makes a group due then, unless its next flush is sooner.
+    pub(in crate::engine) fn flush_by(&self, group: GroupId, at: Timestamp) {
+        self.lock().groups.flush_by(group, at);
+    }
+
+    /// Makes a group due now, unless the group has an active alert and so keeps its pace.
+    pub(in crate::engine) fn flush_unless_active(
+        &self,
+        route: RouteIndex,
+        key: &str,
+        now: Timestamp,
+    ) {
+        let groups = &mut self.lock().groups;
+        let group = groups.with_key(key).find(|group| group.route == route && !group.is_active());
+
+        if let Some(id) = group.map(|group| group.id) {
+            groups.flush_by(id, now);
+        }
     }
 
     /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers those that

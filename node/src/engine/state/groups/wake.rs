@@ -61,9 +61,12 @@ impl Shared {
         let opens_at = opens_at(route, &active.config.intervals, from, until)?;
         let (now, coverage) = (self.clock.now(), self.coverage());
         let escalation = Escalation::of(self, active, route, opens_at);
+        let migrated_at = self.migration_wait(now).map(|wait| wait.since);
         let mut earliest = None;
         self.tables.alerts.each(members, |alert| {
-            let fires = !alert.times().is_past_end(now);
+            let times = alert.times();
+            // Alerts from before a migration wake nothing: all groups flush when their wait ends.
+            let fires = !times.is_past_end(now) && migrated_at <= Some(times.starts_at);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &coverage).is_none() {
                 let due_at =

@@ -1,7 +1,7 @@
 //! Alerts that were active when their group was due, and had stopped firing before a flush ran.
 //!
-//! These are the only debts that arise from the past. A late flush owes them for its own tick. If
-//! all nodes were down, the first start owes them for the ticks that never had a flush.
+//! A late flush owes them for its own tick. If all nodes were down, the first start owes them for
+//! the ticks that never had a flush, and so does the end of the wait after a migration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +9,11 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_core::label::{AlertHash, Fingerprint};
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::mute::out_of_hours;
-use tocsin_core::route::Route;
+use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::time;
+use tocsin_service::host;
 
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
@@ -22,10 +23,12 @@ use crate::engine::tables::alerts::AlertRef;
 
 /// A flush that was due this long before a node's last record may not have run.
 const FLUSH_LAG: Duration = Duration::from_secs(10);
-/// Ticks that are examined for one alert.
 const TICKS_MAX: usize = 16;
 
-/// The time in which no node ran.
+/// For each group, by its route and key, the alerts that are owed and how their ledgers find them.
+pub(super) type Debts<T> = BTreeMap<(RouteIndex, String), Vec<(Fingerprint, T)>>;
+
+/// The time in which no flush could owe the alerts.
 struct Downtime<'a> {
     shared: &'a Shared,
     active: &'a ActiveConfig,
@@ -50,11 +53,22 @@ impl Shared {
             && self.clock.now() <= time::add(times.ends_at, self.options.notify_max_delay)
             && !Escalation::of(self, active, route, tick).is_some_and(is_waiting)
             && alert.inhibited_by(tick, &self.coverage()).is_none()
-            && out_of_hours(route, &active.config.intervals, tick).is_none()
-            && self.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
+            && !self.was_muted(active, route, alert, tick)
     }
 
-    /// Records the debts of the flushes that were due while all nodes were down, `since` then.
+    /// Whether a silence or the route's time intervals muted the alert at a past tick.
+    pub(super) fn was_muted(
+        &self,
+        active: &ActiveConfig,
+        route: &Route,
+        alert: &AlertRef<'_>,
+        tick: Timestamp,
+    ) -> bool {
+        out_of_hours(route, &active.config.intervals, tick).is_some()
+            || !self.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
+    }
+
+    /// Records the debts of the flushes that have been missed `since` then.
     pub(in crate::engine) fn owe_missed(&self, since: Timestamp) {
         let active = self.active.load_full();
         let downtime = Downtime { shared: self, active: &active, since, now: self.clock.now() };
@@ -75,12 +89,40 @@ impl Shared {
         }
 
         let last_seen = self.tables.ledgers.last_seen();
-        for ((index, key), alerts) in groups {
-            if let Some(route) = active.routes().get(index) {
-                downtime.owe(route, &key, &alerts, &last_seen);
+        let debts = groups.into_iter().filter_map(|((index, key), alerts)| {
+            let missed = downtime.missed(active.routes().get(index)?, &key, &alerts, &last_seen);
+            (!missed.is_empty()).then_some(((index, key), missed))
+        });
+        self.owe_catch_ups(&active, debts.collect(), Ledger::owe);
+    }
+
+    /// Records debts for resolved alerts by `owe`, and has their groups deliver them.
+    pub(super) fn owe_catch_ups<T: Copy>(
+        &self,
+        active: &ActiveConfig,
+        debts: Debts<T>,
+        owe: impl Fn(&mut Ledger, T, Moment),
+    ) {
+        for ((index, key), alerts) in debts {
+            let Some(route) = active.routes().get(index) else { continue };
+            host::progress();
+
+            for integration in active.own_integrations(&route.receiver) {
+                let mut view = LedgerView::read(&self.tables, active, &key, integration);
+                let moment = self.next_moment();
+                alerts.iter().for_each(|(_, debt)| owe(&mut view.ledger, *debt, moment));
+                view.save(self, route);
             }
+
+            alerts.iter().for_each(|(alert, _)| self.tables.alerts.rejoin(*alert));
+            self.dispatch.flush_unless_active(index, &key, self.clock.now());
         }
     }
+}
+
+/// The ticks that are examined for one alert.
+pub(super) fn ticks(first: Timestamp, interval: Duration) -> impl Iterator<Item = Timestamp> {
+    std::iter::successors(Some(first), move |tick| Some(time::add(*tick, interval))).take(TICKS_MAX)
 }
 
 impl Downtime<'_> {
@@ -89,13 +131,13 @@ impl Downtime<'_> {
     }
 
     /// `last_seen`: when any ledger last dealt with each alert.
-    fn owe(
+    fn missed(
         &self,
         route: &Route,
         key: &str,
         alerts: &[Fingerprint],
         last_seen: &HashMap<AlertHash, Timestamp>,
-    ) {
+    ) -> Vec<(Fingerprint, AlertHash)> {
         let Self { shared, active, .. } = *self;
         let ledgers = ledgers::of_group(&shared.tables, active, key, &route.receiver);
         let in_use = ledgers.iter().filter(|ledger| ledger.needed().next().is_some());
@@ -113,15 +155,9 @@ impl Downtime<'_> {
             } else {
                 ledgers.iter().any(|ledger| ledger.has_seen(hash, received_at))
             };
-            missed.extend((!is_notified).then_some(hash));
+            missed.extend((!is_notified).then_some((alert.fingerprint(), hash)));
         });
-
-        for integration in active.own_integrations(&route.receiver) {
-            let mut view = LedgerView::read(&shared.tables, active, key, integration);
-            let moment = shared.next_moment();
-            missed.iter().for_each(|hash| view.ledger.owe(*hash, moment));
-            view.save(shared, route);
-        }
+        missed
     }
 
     /// The first tick in the downtime at which the alert was active.
@@ -143,8 +179,7 @@ impl Downtime<'_> {
 
         let from = self.first_tick();
         let first = if first < from { time::next_step(first, interval, from) } else { first };
-        std::iter::successors(Some(first), |tick| Some(time::add(*tick, interval)))
-            .take(TICKS_MAX)
+        ticks(first, interval)
             .take_while(|tick| *tick < times.ends_at)
             .find(|tick| self.shared.was_active(self.active, route, alert, *tick))
     }

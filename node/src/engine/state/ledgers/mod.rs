@@ -3,6 +3,7 @@
 mod export;
 mod import;
 mod missed;
+mod missed_outages;
 
 use std::sync::Arc;
 

@@ -22,6 +22,7 @@ use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
+use tocsin_core::missed_outage::{MissedOutage, Stage};
 use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
@@ -263,6 +264,53 @@ impl AlertTable {
         let fingerprint = alert.labels.fingerprint();
         let known = self.with(fingerprint, |stored| stored.stamp());
         writer.put_after(draft(fingerprint, alert, keep), known);
+    }
+
+    /// Takes up to `max` of the alerts whose missed outage is due for a verdict.
+    pub(in crate::engine) fn take_missed_outages(
+        &self,
+        now: Timestamp,
+        max: usize,
+    ) -> Vec<Fingerprint> {
+        let waiting = &mut self.slots.lock().missed_outages;
+        let next = || {
+            waiting.first().filter(|(due, _)| *due <= now)?;
+            waiting.pop_first().map(|(_, alert)| alert)
+        };
+
+        std::iter::from_fn(next).take(max).collect()
+    }
+
+    pub(in crate::engine) fn postpone_missed_outage(&self, alert: Fingerprint, until: Timestamp) {
+        self.slots.lock().missed_outages.insert((until, alert));
+    }
+
+    /// Moves a missed outage to its last stage. Any other write since wins.
+    pub(in crate::engine) fn write_verdict(
+        &self,
+        writer: &mut Writer<'_>,
+        alert: Fingerprint,
+        outage: MissedOutage,
+        stage: Stage,
+    ) {
+        let changed = self.with(alert, |stored| {
+            let mut parts = stored.parts();
+            let kept = parts.times.continuity.missed_outage.as_mut();
+            kept.filter(|kept| **kept == outage)?.stage = stage;
+
+            let draft = Draft {
+                kind: kind::ALERT,
+                key: body::copy(&alert.0.to_be_bytes()),
+                rank: 0,
+                expires_at_ms: stored.slot.expires_at_ms,
+                body: parts.encode(),
+            };
+            Some((draft, stored.stamp()))
+        });
+
+        if let Some((draft, stamp)) = changed.flatten() {
+            writer.put_after(draft, Some(stamp));
+        }
     }
 
     /// Wakes the loop unless an alert was only prolonged.

@@ -7,6 +7,7 @@ use tocsin_core::consumer::AlertSize;
 use tocsin_core::firing_period::Continuity;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{AlertHash, Fingerprint, Lookup, hash_xx};
+use tocsin_core::missed_outage::{MissedOutage, Stage};
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time::{Offsets, PackedTime};
 
@@ -26,7 +27,7 @@ pub(super) struct Slot {
     ends_at: PackedTime,
     updated_at: PackedTime,
     received_at: PackedTime,
-    /// Only alerts that flap have one.
+    /// Few alerts have one.
     continuity: Option<Box<Continuity>>,
     offsets: Offsets,
     /// How many groups hold the alert.
@@ -90,6 +91,10 @@ impl Slot {
             settled: self.flags & SETTLED != 0,
             offsets: self.offsets,
         }
+    }
+
+    pub(super) fn missed_outage(&self) -> Option<MissedOutage> {
+        self.continuity.as_ref()?.missed_outage
     }
 
     pub(super) fn limit_received_at(&mut self, latest: Timestamp) {
@@ -237,7 +242,7 @@ impl<'a> AlertRef<'a> {
     /// The alert that inhibits it.
     #[must_use]
     pub fn inhibited_by(&self, now: Timestamp, coverage: &IngestCoverage) -> Option<Fingerprint> {
-        self.table.inhibitor.inhibited_by(self, now, coverage)
+        self.inhibition(now, coverage).map(|(_, source)| source)
     }
 
     /// The rule that inhibits it, and the alert by which it does.
@@ -246,9 +251,23 @@ impl<'a> AlertRef<'a> {
         now: Timestamp,
         coverage: &IngestCoverage,
     ) -> Option<(&'a Rule, Fingerprint)> {
+        // The verdict has found that no source fired at the time. A later source does not count.
+        if self.slot.missed_outage().is_some_and(|outage| outage.stage == Stage::Due) {
+            return None;
+        }
+
         let inhibitor = &self.table.inhibitor;
         let (rule, source) = inhibitor.rule_and_source(self, now, coverage)?;
         Some((inhibitor.rules().get(rule)?, source))
+    }
+
+    /// Whether an alert that fired at that past time inhibits it.
+    pub(in crate::engine) fn was_inhibited(&self, at: Timestamp) -> bool {
+        self.table.inhibitor.was_inhibited(self, at)
+    }
+
+    pub(in crate::engine) fn is_inhibition_target(&self) -> bool {
+        self.table.inhibitor.is_target(self)
     }
 
     pub(in crate::engine) fn size(&self) -> AlertSize {

@@ -1,7 +1,7 @@
 //! The packed storage of the alerts: slots in chunks, found by fingerprint, with what is indexed beside them. Knows
 //! neither lock nor clock.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::BuildHasher;
 use std::hint::black_box;
 use std::iter::once;
@@ -12,6 +12,7 @@ use tocsin_cluster::{Record, Stamp, kind};
 use tocsin_core::alert::{NameLimit, Times};
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::Fingerprint;
+use tocsin_core::missed_outage::Stage;
 
 use super::quotas::AlertQuotas;
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
@@ -54,6 +55,8 @@ pub(super) struct AlertSlots {
     changed: VecDeque<u32>,
     /// Alerts whose records have expired, until [`AlertSlots::take_expired`].
     expired: Vec<Fingerprint>,
+    /// Alerts whose missed outage waits for a verdict, by the time at which that is due.
+    pub(super) missed_outages: BTreeSet<(Timestamp, Fingerprint)>,
     /// How many records there are.
     records: usize,
     version: u64,
@@ -73,6 +76,7 @@ impl AlertSlots {
             quotas: AlertQuotas::default(),
             changed: VecDeque::new(),
             expired: Vec::new(),
+            missed_outages: BTreeSet::new(),
             records: 0,
             version: 0,
         }
@@ -216,6 +220,9 @@ impl AlertSlots {
         slot.stamp = record.stamp;
         slot.expires_at_ms = record.expires_at_ms;
         slot.set(times);
+        if slot.missed_outage().is_some_and(|outage| outage.stage == Stage::Resent) {
+            self.missed_outages.insert((Timestamp::MIN, slot.fingerprint));
+        }
         self.version += u64::from(!only_prolonged);
         if !only_prolonged && slot.flags & CHANGED == 0 {
             slot.flags |= CHANGED;

@@ -1,0 +1,92 @@
+//! Sets the cluster's horizons, and says what follows from them.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tocsin_cluster::{Table, Writer, backup};
+use tocsin_core::time;
+
+use super::Shared;
+use crate::engine::tables::horizons::{Horizon, HorizonTable};
+
+/// Sources resend their alerts within this time after a migration.
+const MIGRATION_WAIT: Duration = Duration::from_secs(2 * 60);
+/// A refusal's horizon lies this far ahead, so that a storm writes it only now and then.
+const REFUSAL_STEP: Duration = Duration::from_secs(5);
+
+/// The time after a migration in which the nodes have Alertmanager's incidents, but may lack their
+/// alerts, and the alerts that inhibit others.
+#[derive(Clone, Copy)]
+pub(in crate::engine) struct MigrationWait {
+    pub(in crate::engine) since: Timestamp,
+    pub(in crate::engine) until: Timestamp,
+}
+
+impl Shared {
+    /// A backup lacks the alerts that were notified after it was made.
+    pub(in crate::engine) fn note_restore(&self) {
+        if backup::take_restore_mark(&self.options.storage_path) {
+            self.set_to_start(Horizon::Start);
+        }
+    }
+
+    /// Runs once the node has its peers' records, so a node that joins moves no horizon.
+    pub(in crate::engine) fn note_first_start(&self) {
+        let horizons = &self.tables.horizons;
+        let first_start = horizons.get(Horizon::Start);
+        if first_start.is_none() {
+            self.set_to_start(Horizon::Start);
+        }
+
+        // A peer without Alertmanager's files may have started first.
+        let is_new = first_start.is_none_or(|at| self.clock.now() < time::add(at, MIGRATION_WAIT));
+        let has_imports = || has_imports(&*self.tables.log) || has_imports(&*self.tables.silences);
+        if is_new && horizons.get(Horizon::Migration).is_none() && has_imports() {
+            self.set_to_start(Horizon::Migration);
+        }
+    }
+
+    /// Notes that a limit has refused a firing alert.
+    pub(in crate::engine) fn note_refusal(
+        &self,
+        writer: &mut Writer<'_>,
+        alertname: &str,
+        now: Timestamp,
+    ) {
+        let horizon = Horizon::Refusal(alertname);
+
+        if self.tables.horizons.get(horizon) < Some(now) {
+            HorizonTable::set(writer, horizon, time::add(now, REFUSAL_STEP));
+        }
+    }
+
+    /// Whether the cluster would know an alert that began at that time, had its posts arrived.
+    pub(in crate::engine) fn would_know(&self, alertname: &str, starts_at: Timestamp) -> bool {
+        let horizons = &self.tables.horizons;
+
+        horizons.get(Horizon::Start).is_some_and(|start| start <= starts_at)
+            && horizons.get(Horizon::Refusal(alertname)) < Some(starts_at)
+    }
+
+    pub(in crate::engine) fn migration_wait(&self, now: Timestamp) -> Option<MigrationWait> {
+        let since = self.tables.horizons.get(Horizon::Migration)?;
+        let until = time::add(since, MIGRATION_WAIT);
+
+        // A horizon far ahead comes from a wrong clock, and must not hold alerts back for long.
+        let is_current = (time::sub(since, MIGRATION_WAIT)..until).contains(&now);
+        is_current.then_some(MigrationWait { since, until })
+    }
+
+    fn set_to_start(&self, horizon: Horizon<'_>) {
+        // The node may have corrected its clock since the start.
+        let at = self.uptime.started_at().min(self.clock.now());
+
+        self.cluster.put(|writer| HorizonTable::set(writer, horizon, at));
+    }
+}
+
+fn has_imports(table: &dyn Table) -> bool {
+    let mut has_imports = false;
+    table.walk(&mut |_, stamp, _| has_imports |= stamp.is_imported());
+    has_imports
+}

@@ -1,0 +1,151 @@
+//! Senders whose posts need more than their times to be understood: Grafana, a slow clock, a
+//! backdated start, and Prometheus just after a migration.
+
+use tocsin_core::sender::Sender;
+
+use super::world::{TestNode, World, hms, post_from};
+
+const CONFIG: &str = "
+route: {receiver: pager, group_by: [alertname], group_interval: 1m, repeat_interval: 1d}
+inhibit_rules: [{source_matchers: [alertname=Cause], target_matchers: [alertname=Symptom]}]
+receivers: [{name: pager, webhook_configs: [url: URL/a]}]
+";
+const HOUR: i64 = 3600;
+
+async fn start() -> (World, TestNode) {
+    let world = World::new().await;
+    world.configure(CONFIG);
+    let node = world.node().await;
+    (world, node)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_of_grafana_fires_until_a_repeat_is_missed_and_its_test_alert_does_not() {
+    let (world, node) = start().await;
+    post_from(&node, Sender::Grafana, "Down", -1, None).await;
+    world.run(&[&node], hms(0, 0, 10)).await;
+    post_from(&node, Sender::Grafana, "TestAlert", 9, None).await;
+    world.run(&[&node], hms(4, 4, 50)).await;
+    post_from(&node, Sender::Grafana, "Down", -1, None).await;
+    world.run(&[&node], hms(5, 0, 0)).await;
+
+    let expected = [
+        "30 /a: firing Down",
+        "40 /a: firing TestAlert",
+        "340 /a: resolved TestAlert!",
+        "30030 /a: resolved Down!",
+    ];
+    assert_eq!(world.heard(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_start_from_grafana_opens_a_new_incident_unless_another_alert_fires() {
+    let alone = ["3630 /a: resolved Down/a!", "3630 /a: firing Down/a"];
+    let beside_another = ["3630 /a: firing Down/a Down/b"];
+
+    for (alerts, expected) in
+        [(&["Down/a"][..], &alone[..]), (&["Down/a", "Down/b"], &beside_another)]
+    {
+        let (world, node) = start().await;
+        for alert in alerts {
+            post_from(&node, Sender::Grafana, alert, -1, None).await;
+        }
+        world.run(&[&node], hms(1, 0, 0)).await;
+        world.heard();
+
+        post_from(&node, Sender::Grafana, "Down/a", HOUR - 30, None).await;
+        world.run(&[&node], hms(0, 10, 0)).await;
+        assert_eq!(world.heard(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_evaluator_with_a_slow_clock_fires_and_its_resolution_counts_at_once() {
+    let (world, node) = start().await;
+    for minute in 0..10 {
+        let its_now = 60 * minute - 360;
+        for _copy in 0..3 {
+            post_from(&node, Sender::Evaluator, "Slow", -360, Some(its_now + 240)).await;
+        }
+        post_from(&node, Sender::Script, "Script", -360, Some(its_now + 240)).await;
+        post_from(&node, Sender::Evaluator, "Present", -360, Some(60 * minute)).await;
+        world.run_by_seconds(&[&node], 60).await;
+    }
+    assert_eq!(world.heard(), ["120 /a: firing Slow"]);
+
+    world.run_by_seconds(&[&node], 10).await;
+    for _ in 0..5 {
+        post_from(&node, Sender::Evaluator, "Slow", -360, Some(250)).await;
+        world.run_by_seconds(&[&node], 60).await;
+    }
+    assert_eq!(world.heard(), ["660 /a: resolved Slow!"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_escalation_waits_from_the_arrival_of_a_backdated_alert() {
+    let world = World::new().await;
+    world.configure(&CONFIG.replace("group_interval: 1m", "group_wait: 15m"));
+    let mut options = world.options();
+    options.notify_escalation_receivers = vec!["pager".into()];
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+    post_from(&node, Sender::Script, "Down", -2400, Some(HOUR)).await;
+    world.run(&[&node], hms(0, 20, 0)).await;
+    assert_eq!(world.heard(), ["900 /a: firing Down"]);
+}
+
+/// At second 100, a node starts with nothing but the files of a predecessor that has notified these
+/// alerts.
+async fn migrate(notified: &[&str]) -> (World, TestNode) {
+    let (world, predecessor) = start().await;
+    for alert in notified {
+        post_from(&predecessor, Sender::Evaluator, alert, 0, Some(HOUR)).await;
+    }
+    world.run(&[&predecessor], hms(0, 1, 40)).await;
+    predecessor.stop().await;
+    world.heard();
+
+    let node = world.node().await;
+    (world, node)
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_migration_only_earlier_alerts_wait_and_none_is_lost() {
+    let (world, node) = migrate(&["Cause"]).await;
+    for (alert, start) in [("Symptom", 50), ("Earlier", 60), ("Short", 60), ("New", 100)] {
+        post_from(&node, Sender::Evaluator, alert, start, Some(HOUR)).await;
+    }
+    world.run_by_seconds(&[&node], 50).await;
+    post_from(&node, Sender::Evaluator, "Cause", 0, Some(HOUR)).await;
+    post_from(&node, Sender::Evaluator, "Short", 60, Some(150)).await;
+    world.run_by_seconds(&[&node], 300).await;
+
+    let mut heard = world.heard();
+    heard.sort();
+    let expected = [
+        "130 /a: firing New",
+        "220 /a: firing Earlier",
+        "220 /a: firing Short",
+        "220 /a: resolved Short!",
+    ];
+    assert_eq!(heard, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_imported_incident_stays_open_until_its_alerts_are_resent_or_the_wait_ends() {
+    for (is_resent, expected) in
+        [(true, "/a: firing Down/a! Down/b"), (false, "220 /a: resolved Down/a!")]
+    {
+        let (world, node) = migrate(&["Down/a", "Down/b"]).await;
+        post_from(&node, Sender::Evaluator, "Down/a", 0, Some(99)).await;
+        world.run_by_seconds(&[&node], 55).await;
+        assert_eq!(world.heard(), [""; 0]);
+
+        if is_resent {
+            post_from(&node, Sender::Evaluator, "Down/b", 0, Some(HOUR)).await;
+        }
+        world.run_by_seconds(&[&node], 300).await;
+        let heard = world.heard();
+        assert!(matches!(&heard[..], [one] if one.ends_with(expected)), "{heard:?}");
+    }
+}
