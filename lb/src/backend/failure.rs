@@ -17,6 +17,8 @@ pub(crate) enum Failure {
     Timeout,
     /// A status that is retried: one of `retry_on`, or 502 and 503 to a post of alerts.
     RetryStatus,
+    /// The server has rejected a post of alerts that another server may accept.
+    Rejected,
     /// Ended by an operator.
     Killed,
     /// Ended because the server was marked down.
@@ -37,7 +39,9 @@ impl Failure {
         match self {
             Failure::Refused => (503, *b"SC"),
             Failure::ConnectTimeout => (503, *b"sC"),
-            Failure::Empty | Failure::Cut | Failure::RetryStatus => (502, *b"SH"),
+            Failure::Empty | Failure::Cut | Failure::RetryStatus | Failure::Rejected => {
+                (502, *b"SH")
+            }
             Failure::Junk => (502, *b"PH"),
             Failure::Timeout => (504, *b"sH"),
             Failure::Killed => (502, *b"KH"),

@@ -153,7 +153,7 @@ impl Shard {
             Failure::Refused | Failure::ConnectTimeout => &self.again_connect,
             Failure::Timeout => &self.again_timeout,
             Failure::Empty | Failure::Cut | Failure::Killed | Failure::Down => &self.again_closed,
-            Failure::RetryStatus => &self.again_status,
+            Failure::RetryStatus | Failure::Rejected => &self.again_status,
             Failure::Junk => &self.again_junk,
             // The client is gone or at fault: no retry follows.
             Failure::Client | Failure::ClientTimeout | Failure::ClientBody | Failure::TooLarge => {

@@ -1,6 +1,7 @@
 //! One attempt at one server: the request goes there while the answer is awaited, then the answer goes to the client. Both directions at once.
 
 use std::pin::{Pin, pin};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Poll;
 use std::time::Duration;
@@ -25,6 +26,8 @@ use crate::text::push_chunk_size;
 
 /// Bytes of a body that are gathered before they are sent.
 const GATHER: usize = 64 << 10;
+/// Bytes of an answer that are kept.
+const ANSWER_MAX: usize = 1 << 20;
 
 /// What one attempt sends, and how long it may take.
 pub(super) struct Plan<'a> {
@@ -36,6 +39,8 @@ pub(super) struct Plan<'a> {
     pub limit: Duration,
     /// Statuses that count as a failure.
     pub repeated: &'a [u16],
+    /// Statuses whose response is kept in `progress` instead of being passed on.
+    pub rejections: &'a [u16],
     pub progress: &'a Progress,
 }
 
@@ -46,6 +51,8 @@ pub(super) struct Progress {
     pub is_unanswered: AtomicBool,
     /// The response goes to the client, so the attempt must not be cancelled.
     pub is_responding: AtomicBool,
+    /// The status, header and body of a rejection.
+    pub rejection: OnceLock<(u16, Bytes, Vec<u8>)>,
 }
 
 /// The header of an answer, and where its body comes from.
@@ -157,6 +164,24 @@ impl Request<'_> {
         client.worker.observe_answer(self.backend, server, status, upstream.reused);
         let Answered { status, raw, mut session } = answered?;
         self.record.response_us = Some(us(plan.began.elapsed()));
+        if plan.rejections.contains(&status) {
+            let body = tokio::select! {
+                biased;
+                body = read_body(&mut session) => body,
+                failure = uploading.run() => Err(failure),
+            };
+
+            let is_delimited = client.answer.chunked || client.answer.content_length.is_some();
+            if body.is_ok() && is_delimited && client.answer.keep_alive && uploading.has_succeeded()
+            {
+                let wire = upstream.wire.clone();
+                client.worker.give_back(self.backend, server, wire, Some(*session)).await;
+            }
+
+            // The status is of use to the sender even without the body.
+            plan.progress.rejection.get_or_init(|| (status, raw, body.unwrap_or_default()));
+            return Err(Failure::Rejected);
+        }
         if plan.repeated.contains(&status) {
             return Err(Failure::RetryStatus);
         }
@@ -322,6 +347,18 @@ async fn read_header(
             _ => return Ok(Answered { status, raw, session }),
         }
     }
+}
+
+/// Reads the body of a response that is kept in memory.
+pub(super) async fn read_body(session: &mut ServerSide) -> Result<Vec<u8>, Failure> {
+    let mut body = Vec::new();
+    while let Some(piece) = session.read_body_ref().await.map_err(|_| Failure::Cut)? {
+        body.extend_from_slice(piece);
+        if body.len() > ANSWER_MAX {
+            return Err(Failure::Junk);
+        }
+    }
+    Ok(body)
 }
 
 /// An upload that goes on while something else is done.

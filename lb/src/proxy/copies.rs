@@ -9,11 +9,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::Worker;
-use super::attempt::header_failure;
+use super::attempt::{header_failure, read_body};
 use super::body::Reserved;
 use super::client::Keep;
-use super::policy::{Policy, UNABLE, connect_limit, pause};
-use super::request::{Request, Turn};
+use super::policy::{Policy, REJECTIONS, UNABLE, connect_limit, pause};
+use super::request::{Request, Tries, Turn};
 use super::upstream::ServerLease;
 use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server, Slot};
@@ -24,16 +24,14 @@ use crate::state::clock::us;
 
 /// How long the other servers may take once one server has judged the alerts.
 const AFTER_FIRST: Duration = Duration::from_secs(1);
-/// Bytes of an answer that are kept.
-const ANSWER_MAX: usize = 1 << 20;
 
 /// An answer of one server.
 pub(super) struct Copied {
     pub server: Arc<Server>,
-    reused: bool,
-    connect_us: u64,
-    response_us: u64,
-    answer: Result<(u16, Bytes, Vec<u8>), Failure>,
+    pub reused: bool,
+    pub connect_us: u64,
+    pub response_us: u64,
+    pub answer: Result<(u16, Bytes, Vec<u8>), Failure>,
 }
 
 impl Copied {
@@ -45,7 +43,11 @@ impl Copied {
         (200..300).contains(&self.status())
     }
 
-    /// Whether the server has responded with a status that is not retried.
+    pub(super) fn is_rejection(&self) -> bool {
+        REJECTIONS.contains(&self.status())
+    }
+
+    /// Whether the server has responded with a status that ends the waiting rounds.
     pub(super) fn is_final(&self) -> bool {
         self.has_response() && !UNABLE.contains(&self.status())
     }
@@ -58,13 +60,30 @@ impl Copied {
         }
     }
 
-    /// The first 2xx is best, then a 400, which says what is wrong with the alerts, then the highest status.
-    pub(super) fn rank(&self) -> (u8, u16) {
-        match self.status() {
-            200..=299 => (2, 0),
-            400 => (1, 0),
-            status => (0, status),
+    /// How useful the response is to the sender. A 2xx is best, then a 400, which says what is
+    /// wrong with the alerts. Any response is better than an error that the balancer makes up.
+    pub(super) fn rank(&self) -> (u8, usize) {
+        let status = self.status();
+        if let Some(position) = REJECTIONS.iter().position(|rejection| *rejection == status) {
+            return (3, position);
         }
+
+        let class = match status {
+            _ if !self.has_response() => 0,
+            _ if !self.is_final() => 1,
+            500.. => 2,
+            200..=299 => return (6, 0),
+            400 => 5,
+            _ => 4,
+        };
+        (class, status.into())
+    }
+}
+
+/// Replaces `best` if `other` is more useful to the sender.
+pub(super) fn keep_best(best: &mut Option<Box<Copied>>, other: Option<Box<Copied>>) {
+    if other.as_deref().map(Copied::rank) > best.as_deref().map(Copied::rank) {
+        *best = other;
     }
 }
 
@@ -116,7 +135,7 @@ impl Copies {
 impl Request<'_> {
     /// Sends the post to every server that is up, and passes on the best answer. If none was connected to, a further turn may follow: they may
     /// have been started again a moment ago.
-    pub(super) async fn ask_all(&mut self, policy: Policy, arrival: Instant) -> Turn {
+    pub(super) async fn ask_all(&mut self, policy: Policy, tries: &mut Tries) -> Turn {
         self.client.watch.enter(Phase::Free, Duration::ZERO);
         self.record.copies.clear();
         let backend = self.backend;
@@ -129,8 +148,8 @@ impl Request<'_> {
         if asked.is_empty() {
             asked = backend.preferred().filter(send).collect();
         }
-        let Gathered { best, sent, is_final } = gather(&mut copies, &mut self.record.copies).await;
-        for server in asked {
+        let Gathered { best, sent } = gather(&mut copies, &mut self.record.copies).await;
+        for server in &asked {
             let answer = self.record.copies.iter().find(|(name, ..)| name == server.name());
             let shard = server.counters.shard(self.client.worker.id);
             shard.count_copy(answer.map(|(_, status, _)| *status));
@@ -139,19 +158,23 @@ impl Request<'_> {
         let Some(best) = best else { return Turn::NO_SERVER };
         self.record.queue_us = Some(0);
 
-        if best.has_response() && !is_final && self.may_wait(policy, arrival) {
+        if best.is_rejection() {
+            tries.servers.extend(asked.iter().map(|server| server.id));
+            tries.rejection = Some(best);
+            return Turn::Failed(Failure::Rejected, None);
+        }
+        if best.has_response() && !best.is_final() && self.may_wait(policy, tries.arrival) {
             return Turn::Failed(Failure::RetryStatus, None);
         }
 
-        let failure = match self.pass_on_copy(best).await {
+        let failure = match self.pass_on_copy(*best).await {
             Ok(keep) => return Turn::Answered(keep),
-            Err(failure) if is_final => return Turn::Answered(self.fail(true, failure).await),
             Err(failure) => failure,
         };
         let pause = pause(backend);
         let again = !sent
             && self.record.retries < backend.options.retries
-            && pause < policy.time_left(backend, arrival.elapsed());
+            && pause < policy.time_left(backend, tries.arrival.elapsed());
         self.record.retries += u32::from(again);
         Turn::Failed(failure, again.then_some(pause))
     }
@@ -213,7 +236,7 @@ impl Request<'_> {
     }
 
     /// Passes an answer on to the client.
-    pub(super) async fn pass_on(&mut self, answer: &Bytes, status: u16, body: &[u8]) -> Keep {
+    async fn pass_on(&mut self, answer: &Bytes, status: u16, body: &[u8]) -> Keep {
         self.record.status = status;
         let client = &mut *self.client;
         let keep = client.keeps_open();
@@ -242,11 +265,9 @@ impl Request<'_> {
 
 #[derive(Default)]
 struct Gathered {
-    best: Option<Copied>,
+    best: Option<Box<Copied>>,
     /// Whether any server was connected to, and may have the post.
     sent: bool,
-    /// Whether any response is final.
-    is_final: bool,
 }
 
 /// Waits for the responses to all awaited copies.
@@ -258,11 +279,8 @@ async fn gather(copies: &mut Copies, log: &mut Vec<(String, u16, u64)>) -> Gathe
         if copied.is_accepted() || copied.status() == 400 {
             copies.settle();
         }
-        all.is_final |= copied.is_final();
         all.sent |= !matches!(&copied.answer, Err(failure) if failure.is_connect());
-        if all.best.as_ref().is_none_or(|best| copied.rank() > best.rank()) {
-            all.best = Some(copied);
-        }
+        keep_best(&mut all.best, Some(Box::new(copied)));
     }
     all
 }
@@ -362,13 +380,7 @@ pub(super) async fn read_whole(
         }
     };
     let answer = session.get_headers_raw_bytes();
-    let mut body = Vec::new();
-    while let Some(piece) = session.read_body_ref().await.map_err(|_| Failure::Cut)? {
-        body.extend_from_slice(piece);
-        if body.len() > ANSWER_MAX {
-            return Err(Failure::Junk);
-        }
-    }
+    let body = read_body(&mut session).await?;
     let mut read = Head::default();
     read.read_response(&answer).map_err(|_| Failure::Junk)?;
     if read.keep_alive && (read.chunked || read.content_length.is_some()) {

@@ -1,13 +1,17 @@
 //! What may be tried for a request, where, and for how long: the one value that the loop in `request.rs` asks. Pure.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::backend::Backend;
 use crate::backend::failure::{self, Attempt, Failure};
+use crate::backend::{Backend, Server};
 use crate::config::AlertMode;
 
 /// What a node answers that cannot take alerts now.
 pub(super) const UNABLE: [u16; 2] = [502, 503];
+/// Responses to a post of alerts that may be the fault of one node, which lacks a new token, for
+/// example. Each other server is asked once. A later status tells the sender more.
+pub(super) const REJECTIONS: [u16; 5] = [500, 421, 404, 401, 403];
 /// A connection gets at least this long, however near the deadline is.
 const CONNECT_MIN: Duration = Duration::from_millis(100);
 /// Longest pause before the same server is tried again.
@@ -149,6 +153,14 @@ impl Policy {
     pub(super) fn is_bound(self, backend: &Backend) -> bool {
         self.kind == Kind::Stream && !backend.options.redispatch
     }
+}
+
+/// The servers that are up and have not had a rejected post, backups among them.
+pub(super) fn unasked<'a>(
+    backend: &'a Backend,
+    asked: &'a [u32],
+) -> impl Iterator<Item = &'a Arc<Server>> {
+    backend.usable().filter(|server| server.weight() > 0 && !asked.contains(&server.id))
 }
 
 /// Longest wait for a connection: short while a server that was not tried is eligible.

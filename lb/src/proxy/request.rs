@@ -12,9 +12,10 @@ use tokio::time::Instant;
 use super::attempt::{Plan, Progress};
 use super::body::{Pieces, Reserved, Rest};
 use super::client::{Arrived, Client, Keep};
-use super::policy::{Kind, Policy, UNABLE, pause};
+use super::copies::{Copied, keep_best};
+use super::policy::{Kind, Policy, REJECTIONS, UNABLE, pause, unasked};
 use super::record::Record;
-use super::slow::{LateResponse, SERVER_ERRORS, SlowAttempt, SlowAttempts};
+use super::slow::{SERVER_ERRORS, SlowAttempt, SlowAttempts};
 use super::upstream::{ServerLease, Upstream};
 use crate::backend::failure::{self, Failure};
 use crate::backend::{Backend, ServerChoice};
@@ -56,8 +57,8 @@ pub(super) enum Turn {
     Failed(Failure, Option<Duration>),
     /// No server has a slot: the status for the client, and the letters for the log.
     Unplaced(u16, [u8; 2]),
-    /// An earlier attempt has succeeded first.
-    Overtaken(LateResponse),
+    /// The client is to get this response to another attempt.
+    Overtaken(Box<Copied>),
 }
 
 impl Turn {
@@ -74,11 +75,13 @@ impl Turn {
 }
 
 /// What the turns so far leave for the next.
-struct Tries {
+pub(super) struct Tries {
     /// When the balancer had the whole request.
-    arrival: Instant,
+    pub arrival: Instant,
     /// Servers that were asked.
-    servers: Vec<u32>,
+    pub servers: Vec<u32>,
+    /// The best rejection so far, which the client gets unless another server takes the post.
+    pub rejection: Option<Box<Copied>>,
     /// The only server that may be asked.
     bound: Option<u32>,
     /// Whether an idle connection will do.
@@ -271,22 +274,31 @@ impl<'c> Request<'c> {
     }
 
     /// Asks servers by these rules until one has answered.
-    async fn ask(&mut self, policy: Policy) -> Keep {
+    async fn ask(&mut self, mut policy: Policy) -> Keep {
         let arrival = Instant::now();
         let reuse = policy.may_reuse(self.client.head.method(&self.raw));
-        let mut tries = Tries { arrival, servers: Vec::new(), bound: None, reuse, slow: None };
+        let mut tries =
+            Tries { arrival, servers: Vec::new(), rejection: None, bound: None, reuse, slow: None };
         let mut slow = SlowAttempts::default();
 
         loop {
             let mut turn = match policy.kind {
-                Kind::Copies => self.ask_all(policy, arrival).await,
+                Kind::Copies => self.ask_all(policy, &mut tries).await,
                 Kind::Stream | Kind::Alerts => self.race(policy, &mut tries, &mut slow).await,
             };
             if let Some(attempt) = tries.slow.take() {
                 slow.add(attempt, self.client.worker.clone(), self.backend.clone());
             }
 
-            if turn.lacks_server() && self.may_wait(policy, arrival) {
+            keep_best(&mut tries.rejection, slow.rejection.take());
+            if tries.rejection.is_some() {
+                // After copies, only the backups remain. They too are asked one at a time.
+                policy.kind = Kind::Alerts;
+                if let Turn::Failed(failure, pause) = &mut turn {
+                    let goes_on = self.prepare_next_server(policy, &mut tries, *failure);
+                    *pause = goes_on.then_some(Duration::ZERO);
+                }
+            } else if turn.lacks_server() && self.may_wait(policy, arrival) {
                 let failure = match turn {
                     Turn::Failed(Failure::RetryStatus, _) => Turn::NO_SERVER,
                     Turn::Failed(failure, _) => Turn::Failed(failure, None),
@@ -298,12 +310,14 @@ impl<'c> Request<'c> {
             if matches!(turn, Turn::Failed(_, None) | Turn::Unplaced(..)) {
                 self.client.watch.enter(Phase::Free, Duration::ZERO);
                 // A client that has closed its side may still read the response.
-                turn = slow.first_response().await.map_or(turn, Turn::Overtaken);
+                let late = slow.first_response().await;
+                keep_best(&mut tries.rejection, slow.rejection.take());
+                turn = late.or(tries.rejection.take()).map_or(turn, Turn::Overtaken);
             }
 
             let (failure, pause) = match turn {
                 Turn::Answered(keep) => return keep,
-                Turn::Overtaken(response) => return self.pass_on_late(response).await,
+                Turn::Overtaken(response) => return self.pass_on_late(*response).await,
                 Turn::Unplaced(status, term) => {
                     return self.refuse(policy.replayable, status, term).await;
                 }
@@ -324,10 +338,30 @@ impl<'c> Request<'c> {
         }
     }
 
+    /// Directs a rejected post to a server that has not had the post. Returns false if there is no
+    /// such server, the deadline has passed or the sender has left.
+    fn prepare_next_server(&mut self, policy: Policy, tries: &mut Tries, failure: Failure) -> bool {
+        let backend = self.backend;
+        let next = unasked(backend, &tries.servers).min_by_key(|server| server.options.backup);
+        let Some((id, is_backup)) = next.map(|server| (server.id, server.options.backup)) else {
+            return false;
+        };
+
+        // The balancing algorithm does not choose a backup while a regular server is up.
+        if is_backup {
+            tries.bound = Some(id);
+            tries.reuse = false;
+            tries.servers.push(id);
+        }
+
+        !policy.time_left(backend, tries.arrival.elapsed()).is_zero()
+            && !self.is_client_gone(failure)
+    }
+
     /// Makes one more attempt, which a response to a slow one cancels.
     async fn race(&mut self, policy: Policy, tries: &mut Tries, slow: &mut SlowAttempts) -> Turn {
         let progress = Progress::default();
-        let has_rivals = !slow.is_empty();
+        let has_rivals = !slow.is_empty() || tries.rejection.is_some();
         let mut attempt = pin!(self.ask_one(policy, tries, &progress, has_rivals));
 
         let late = tokio::select! {
@@ -338,7 +372,7 @@ impl<'c> Request<'c> {
         if progress.is_responding.load(Relaxed) { attempt.await } else { Turn::Overtaken(late) }
     }
 
-    /// Chooses a server, connects, attempts. `has_rivals`: slow attempts may still succeed.
+    /// Chooses a server, connects, attempts. `has_rivals`: another attempt may end better.
     async fn ask_one(
         &mut self,
         policy: Policy,
@@ -373,7 +407,8 @@ impl<'c> Request<'c> {
                     _ => repeated,
                 };
                 let length = policy.length(self.body_bytes());
-                let plan = Plan { began: connected, length, limit, repeated, progress };
+                let rejections = if policy.kind == Kind::Alerts { &REJECTIONS[..] } else { &[] };
+                let plan = Plan { began: connected, length, limit, repeated, rejections, progress };
                 self.attempt(&mut visit, upstream, plan).await
             }
             Err(failure) => Err(*failure),
@@ -392,15 +427,17 @@ impl<'c> Request<'c> {
         if is_alerts && is_late {
             server.note_timeout();
         }
-        let left = policy.time_left(backend, tries.arrival.elapsed());
-        let method = self.client.head.method(&self.raw);
-        let may = policy.may_repeat(backend, method, failure, reused, left);
-        let pause = self.again(&visit, failure, may);
-        if is_alerts && pause.is_some() && !failure.is_connect() {
-            let shard = server.counters.shard(self.client.worker.id);
-            shard.replays.add(1);
-            shard.replayed_bytes.add(self.body_bytes());
+
+        let connect_us = self.record.connect_us.unwrap_or(0);
+        if let Some(response) = progress.rejection.get() {
+            server.note_response();
+            let server = Arc::clone(server);
+            let response_us = us(connected.elapsed());
+            let answer = Ok(response.clone());
+            let rejection = Copied { server, reused, connect_us, response_us, answer };
+            keep_best(&mut tries.rejection, Some(Box::new(rejection)));
         }
+
         if failure == Failure::Empty && reused {
             // The server may have closed the idle connection in this instant: it gets a new one.
             tries.reuse = false;
@@ -409,10 +446,24 @@ impl<'c> Request<'c> {
             tries.bound = policy.is_bound(backend).then_some(server.id);
         }
 
+        let left = policy.time_left(backend, tries.arrival.elapsed());
+        let method = self.client.head.method(&self.raw);
+        let has_attempts_left = match tries.rejection {
+            Some(_) => unasked(backend, &tries.servers).next().is_some(),
+            None => self.record.retries < backend.options.retries,
+        };
+        let may = has_attempts_left && policy.may_repeat(backend, method, failure, reused, left);
+        let pause = self.again(&visit, failure, may);
+        if is_alerts && pause.is_some() && !failure.is_connect() {
+            let shard = server.counters.shard(self.client.worker.id);
+            shard.replays.add(1);
+            shard.replayed_bytes.add(self.body_bytes());
+        }
+
         let limit = backend.options.timeouts.server.saturating_sub(connected.elapsed()).min(left);
         let is_slow = is_alerts && is_late && progress.is_unanswered.load(Relaxed);
-        if let Some(Upstream { wire, .. }) = upstream.ok().filter(|_| is_slow && !limit.is_zero()) {
-            tries.slow = Some(SlowAttempt { visit, wire, began: connected, limit });
+        if let Some(upstream) = upstream.ok().filter(|_| is_slow && !limit.is_zero()) {
+            tries.slow = Some(SlowAttempt { visit, upstream, connect_us, began: connected, limit });
         }
         Turn::Failed(failure, pause)
     }
@@ -519,14 +570,13 @@ impl<'c> Request<'c> {
         let id = self.client.worker.id;
         let backend = self.backend;
         let rows = [&*backend.counters, &visit.server().counters];
-        let may = may && self.record.retries < backend.options.retries;
         if !may || self.is_client_gone(failure) {
             for shard in rows.map(|counters| counters.shard(id)) {
                 if failure.is_connect() {
                     shard.connection_errors.add(1);
                 } else if failure.is_clients() {
                     shard.client_aborts.add(1);
-                } else {
+                } else if failure != Failure::Rejected {
                     shard.response_errors.add(1);
                 }
             }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::body::Reserved;
-use super::copies::{Copied, Copies};
+use super::copies::{Copied, Copies, keep_best};
 use super::policy::{Kind, Policy};
 use super::request::{Request, TRY_WHILE_STOPPING, Turn};
-use super::slow::{LateResponse, SlowAttempts};
+use super::slow::SlowAttempts;
 use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server};
 use crate::http::watch::Phase;
@@ -29,30 +29,45 @@ struct Attempts {
     open: Copies,
     /// The keys of the servers whose attempts have ended in this round.
     ended: Vec<u64>,
-    best: Option<Copied>,
+    best: Option<Box<Copied>>,
 }
 
 impl Attempts {
     /// Waits for the end of an attempt; false if none is awaited. Cancel safe.
     async fn collect(&mut self) -> bool {
         let Some(copied) = self.open.next().await else { return false };
+        self.record(Box::new(copied));
+        true
+    }
+
+    fn record(&mut self, copied: Box<Copied>) {
         self.ended.push(copied.server.key);
 
         // A server that fails its checks may be misconfigured, so its refusal decides nothing.
         let counts = copied.is_accepted() || (copied.has_response() && copied.server.usable());
-        if counts && copied.status() < 500 {
+        if counts && copied.status() < 500 && !copied.is_rejection() {
             self.open.settle();
         }
 
-        let rank = |copied: &Copied| (copied.is_final(), copied.rank());
-        if counts && self.best.as_ref().is_none_or(|best| rank(&copied) >= rank(best)) {
+        if counts && self.best.as_ref().is_none_or(|best| copied.rank() >= best.rank()) {
             self.best = Some(copied);
         }
-        true
     }
 
-    fn has_asked(&self, server: &Server) -> bool {
-        self.ended.contains(&server.key) || self.open.servers().any(|open| open.key == server.key)
+    /// Whether the server has yet to get the post in this round.
+    fn is_due_at(&self, server: &Server, slow: &SlowAttempts) -> bool {
+        server.is_in_service()
+            && !self.ended.contains(&server.key)
+            && !self.open.servers().any(|open| open.key == server.key)
+            && !slow.is_open_at(server)
+    }
+
+    /// After a rejection, the current round is completed.
+    fn is_all_sent(&self, backend: &Backend, slow: &SlowAttempts) -> bool {
+        if self.is_rejected() {
+            return !backend.usable().any(|server| self.is_due_at(server, slow));
+        }
+        self.best.as_deref().is_some_and(Copied::is_final)
     }
 
     fn awaits_healthy_server(&self) -> bool {
@@ -60,7 +75,11 @@ impl Attempts {
     }
 
     fn is_accepted(&self) -> bool {
-        self.best.as_ref().is_some_and(Copied::is_accepted)
+        self.best.as_deref().is_some_and(Copied::is_accepted)
+    }
+
+    fn is_rejected(&self) -> bool {
+        self.best.as_deref().is_some_and(Copied::is_rejection)
     }
 }
 
@@ -117,20 +136,18 @@ impl Request<'_> {
         }
 
         drop(room);
-        let Attempts { open, best, .. } = attempts;
+        let Attempts { open, mut best, .. } = attempts;
         if needs_copies(self.backend) {
             self.detach(open);
         } else {
             drop(open);
         }
 
-        let best = best?;
-        if best.status() >= 500
-            && let Some(late) = slow.first_response().await
-        {
-            return Some(Turn::Overtaken(late));
+        if best.as_ref().is_some_and(|best| best.status() >= 500 || best.is_rejection()) {
+            keep_best(&mut best, slow.first_response().await);
+            keep_best(&mut best, slow.rejection.take());
         }
-        self.pass_on_copy(best).await.ok().map(Turn::Answered)
+        best.map(Turn::Overtaken)
     }
 
     /// Sends rounds until a server's response is final, the sender leaves or the deadline passes.
@@ -140,16 +157,22 @@ impl Request<'_> {
         arrival: Instant,
         attempts: &mut Attempts,
         slow: &mut SlowAttempts,
-    ) -> Option<LateResponse> {
+    ) -> Option<Box<Copied>> {
         let deadline = arrival + self.backend.options.alerts.deadline;
         let end = deadline + GRACE;
         let mut round_at = Instant::now();
         let mut send_at = round_at;
 
-        while !attempts.best.as_ref().is_some_and(Copied::is_final) {
+        while !attempts.is_all_sent(&self.client.worker.lb.successor(self.backend), slow) {
             tokio::select! {
                 biased;
-                Some(late) = slow.first_response() => return Some(late),
+                Some(late) = slow.next_response() => {
+                    if !late.is_rejection() {
+                        return Some(late);
+                    }
+                    attempts.record(late);
+                    continue;
+                }
                 true = attempts.collect() => continue,
                 () = sleep_until(send_at) => {}
             }
@@ -159,7 +182,9 @@ impl Request<'_> {
                 break;
             }
             if now >= round_at {
-                attempts.ended.clear();
+                if !attempts.is_rejected() {
+                    attempts.ended.clear();
+                }
                 round_at = deadline.min(now + ROUND_EVERY);
             }
 
@@ -195,7 +220,7 @@ impl Request<'_> {
         let mut is_any_full = false;
 
         for server in &backend.servers {
-            if !server.is_in_service() || attempts.has_asked(server) || slow.is_open_at(server) {
+            if !attempts.is_due_at(server, slow) {
                 continue;
             }
 

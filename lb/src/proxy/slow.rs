@@ -4,52 +4,45 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::Worker;
 use super::client::Keep;
-use super::copies::read_whole;
+use super::copies::{Copied, keep_best, read_whole};
 use super::request::Request;
-use super::upstream::ServerLease;
+use super::upstream::{ServerLease, Upstream};
 use crate::backend::{Backend, Server};
 use crate::http::watch::Phase;
-use crate::http::wire::Wire;
 use crate::state::clock::us;
 
-/// No such response ends a post while another attempt is open.
-pub(super) const SERVER_ERRORS: [u16; 4] = [500, 502, 503, 504];
+/// No such response ends a post while another attempt is open, or after a rejection.
+pub(super) const SERVER_ERRORS: [u16; 3] = [502, 503, 504];
 
 /// An attempt whose request was sent whole.
 pub(super) struct SlowAttempt {
     pub visit: ServerLease,
-    pub wire: Wire,
+    pub upstream: Upstream,
+    pub connect_us: u64,
     pub began: Instant,
     /// How much longer the response may take.
     pub limit: Duration,
 }
 
-/// The response to a [`SlowAttempt`].
-pub(super) struct LateResponse {
-    server: Arc<Server>,
-    took: Duration,
-    status: u16,
-    header: Bytes,
-    body: Vec<u8>,
-}
-
 /// Dropping them resets their connections.
 #[derive(Default)]
 pub(super) struct SlowAttempts {
-    tasks: Option<JoinSet<Option<LateResponse>>>,
+    tasks: Option<JoinSet<Copied>>,
     /// Each task, with the key of its server.
     servers: Vec<(u64, AbortHandle)>,
+    /// The best rejection that [`Self::first_response`] has skipped.
+    pub rejection: Option<Box<Copied>>,
 }
 
 impl SlowAttempts {
     pub(super) fn add(&mut self, attempt: SlowAttempt, worker: Arc<Worker>, backend: Arc<Backend>) {
-        let SlowAttempt { visit, wire, began, limit } = attempt;
+        let SlowAttempt { visit, upstream, connect_us, began, limit } = attempt;
+        let Upstream { wire, reused } = upstream;
         let key = visit.server().key;
 
         let task = self.tasks.get_or_insert_default().spawn(async move {
@@ -60,9 +53,11 @@ impl SlowAttempts {
             watch.enter(Phase::Server, limit);
             wire.set_watch(watch);
 
-            let (status, header, body) =
-                read_whole(&worker, &backend, &server, wire, watch).await.ok()?;
-            Some(LateResponse { server, took: began.elapsed(), status, header, body })
+            let answer = read_whole(&worker, &backend, &server, wire, watch).await;
+            if answer.is_ok() {
+                server.note_response();
+            }
+            Copied { server, reused, connect_us, response_us: us(began.elapsed()), answer }
         });
         self.servers.push((key, task));
     }
@@ -75,26 +70,38 @@ impl SlowAttempts {
         self.tasks.as_ref().is_none_or(JoinSet::is_empty)
     }
 
-    /// The first response that is no failure of its server; `None` once all have failed.
-    pub(super) async fn first_response(&mut self) -> Option<LateResponse> {
+    /// The next rejection or response below 500; `None` once all attempts have ended.
+    pub(super) async fn next_response(&mut self) -> Option<Box<Copied>> {
         loop {
-            match self.tasks.as_mut()?.join_next().await? {
-                Ok(Some(response)) if response.status < 500 => return Some(response),
-                _ => {}
+            if let Ok(late) = self.tasks.as_mut()?.join_next().await?
+                && (late.status() < 500 || late.is_rejection())
+            {
+                return Some(Box::new(late));
             }
+        }
+    }
+
+    /// The first response that ends the post; `None` once all attempts have ended.
+    pub(super) async fn first_response(&mut self) -> Option<Box<Copied>> {
+        loop {
+            let late = self.next_response().await?;
+            if !late.is_rejection() {
+                return Some(late);
+            }
+            keep_best(&mut self.rejection, Some(late));
         }
     }
 }
 
 impl Request<'_> {
-    pub(super) async fn pass_on_late(&mut self, response: LateResponse) -> Keep {
+    pub(super) async fn pass_on_late(&mut self, response: Copied) -> Keep {
         // The cancelled attempt may have used the watch.
         self.client.watch.served_by(0);
         self.client.watch.reset();
 
-        response.server.note_response();
-        self.record.server = Some(response.server);
-        self.record.response_us = Some(us(response.took));
-        self.pass_on(&response.header, response.status, &response.body).await
+        match self.pass_on_copy(response).await {
+            Ok(keep) => keep,
+            Err(failure) => self.fail(true, failure).await,
+        }
     }
 }

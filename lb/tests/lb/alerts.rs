@@ -271,7 +271,7 @@ fn without_success_a_400_is_told_before_a_failure() {
     let dead = [Fake::new(|_| Act::Close), Fake::new(|_| answer(500, "ill"))];
     let mut config = crate::harness::config(&dead.each_ref().map(|f| f.address));
     config.backends[0].alerts.mode = AlertMode::Fanout;
-    assert_eq!(Lb::start(config).post("/api/v2/alerts", "[]").status, 502);
+    assert_eq!(Lb::start(config).post("/api/v2/alerts", "[]").body, "ill");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tocsin_lb::config::{Config, TlsBind};
+use tocsin_lb::config::{Balance, Config, TlsBind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::harness::*;
@@ -42,6 +42,17 @@ impl Secure {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         text(&output.stderr) + &text(&output.stdout)
     }
+}
+
+#[test]
+fn a_rejected_post_goes_to_the_other_server() {
+    let outdated = Fake::new(|_| answer(401, "unknown"));
+    let current = Fake::new(|seen| if seen.body == b"new" { ok("taken") } else { Act::Close });
+    let s = secure(&[&outdated, &current], |config| config.backends[0].balance = Balance::First);
+    let post = |body| s.curl(&["--http2", "--data-binary", body], "/api/v2/alerts");
+
+    assert_eq!(post("new"), "2 200 taken");
+    assert_eq!(post("bad"), "2 401 unknown");
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod faults;
 mod frozen;
 mod h2;
 mod limits;
+mod rejections;
 mod reload;
 mod repeat;
 mod smuggle;

@@ -9,7 +9,7 @@ use tocsin_lb::config::{AlertMode, Config};
 
 use crate::harness::*;
 
-const MODES: [AlertMode; 2] = [AlertMode::Balance, AlertMode::Fanout];
+pub(crate) const MODES: [AlertMode; 2] = [AlertMode::Balance, AlertMode::Fanout];
 
 /// Only the first check runs, and no deadline passes.
 pub(crate) fn patient(fakes: &[&Fake]) -> Config {
@@ -19,7 +19,7 @@ pub(crate) fn patient(fakes: &[&Fake]) -> Config {
     config
 }
 
-fn dead() -> Fake {
+pub(crate) fn dead() -> Fake {
     let fake = Fake::new(|_| ok(""));
     fake.kill();
     fake
