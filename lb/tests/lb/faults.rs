@@ -204,12 +204,14 @@ fn a_silent_server_is_504_and_junk_is_502() {
     });
     let mut config = config(&[fake.address]);
     config.backends[0].timeouts.server = SHORT;
-    let lb = Lb::start(config);
-    assert_eq!(lb.get("/hang").status, 504);
+    let impatient = Lb::start(config);
+    assert_eq!(impatient.get("/hang").status, 504);
+
+    let lb = Lb::over(&[&fake]);
     assert_eq!(lb.get("/junk").status, 502);
     assert_eq!(lb.get("/half").status, 502);
     assert_eq!(lb.get("/cut").body, "<cut>");
-    let lines = lb.log(4);
+    let lines = [impatient.log(1), lb.log(3)].concat();
     for (line, term) in lines.iter().zip([" 504 ", " 502 ", " 502 ", " 200 "]) {
         assert!(line.contains(term), "{line}");
     }

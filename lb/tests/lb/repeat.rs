@@ -49,7 +49,9 @@ fn what_the_rule_names_is_asked_again_elsewhere_with_its_body() {
         let fakes = pair(act.clone());
         let lb = started(&fakes.each_ref(), |backend| {
             backend.retry_on = rule.clone();
-            backend.timeouts.server = SHORT;
+            if matches!(act, Act::Hang) {
+                backend.timeouts.server = with_allowance(SHORT);
+            }
         });
         let reply = put(&lb, 5000);
         assert_eq!((reply.status, reply.body.as_str()), (200, "5000"), "{act:?}");

@@ -23,7 +23,7 @@ fn clients_are_treated_as_by_haproxy() {
             stage.note_log(1);
             stage.note_fields("FRONTEND", &["ereq", "req_tot", "hrsp_4xx"]);
         })
-        .file(&[("timeout http-request 10s", "timeout http-request 2s")]),
+        .timeouts(&[("timeout http-request 10s", "timeout http-request 2s")]),
         scenario("bytes that trickle in do not extend the time for a header", |stage| {
             let mut talk = stage.connect();
             let mut pieces =
@@ -52,7 +52,7 @@ fn clients_are_treated_as_by_haproxy() {
             stage.quiet("/later");
             stage.note_log_by_path(if stage.fault { 1 } else { 2 });
         })
-        .file(&[("timeout http-request 10s", "timeout http-request 2s")]),
+        .timeouts(&[("timeout http-request 10s", "timeout http-request 2s")]),
         scenario("a probe without a byte is not logged", |stage| {
             let mut probe = stage.connect();
             if !stage.fault {
@@ -98,7 +98,7 @@ fn clients_are_treated_as_by_haproxy() {
             stage.note(&mut talk, &reply);
             stage.note_log(1);
         })
-        .file(&[
+        .timeouts(&[
             ("timeout client 1m", "timeout client 2s"),
             ("timeout server 1m", "timeout server 4s"),
         ])
@@ -123,7 +123,7 @@ fn clients_are_treated_as_by_haproxy() {
             let line = stage.access(1)[0].clone();
             stage.fact(if line.contains(" cD-- ") { "cD" } else { "--" });
         })
-        .file(&[("timeout client 1m", "timeout client 5s")]),
+        .timeouts(&[("timeout client 1m", "timeout client 5s")]),
         scenario("a client that leaves midway is noted", |stage| {
             stage.act(1, |_| served(200, &"z".repeat(30_000_000)));
             let mut talk = stage.connect();

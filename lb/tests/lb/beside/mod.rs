@@ -14,6 +14,7 @@ mod traffic;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, PoisonError};
 
+use crate::harness::eventually;
 pub(crate) use stage::{Stage, Subject};
 
 /// A line of the guide's file and what stands in its place.
@@ -35,13 +36,22 @@ pub(crate) struct Scenario {
     play: fn(&Stage),
     servers: usize,
     file: &'static [Change],
+    timeouts: &'static [Change],
     twin_file: Option<&'static [Change]>,
     better: Vec<Better>,
 }
 
 /// A scenario with one server and the guide's file; its twin is played without the fault.
 pub(crate) fn scenario(name: &'static str, play: fn(&Stage)) -> Scenario {
-    Scenario { name, play, servers: 1, file: &[], twin_file: None, better: Vec::new() }
+    Scenario {
+        name,
+        play,
+        servers: 1,
+        file: &[],
+        timeouts: &[],
+        twin_file: None,
+        better: Vec::new(),
+    }
 }
 
 impl Scenario {
@@ -51,6 +61,12 @@ impl Scenario {
 
     fn file(self, file: &'static [Change]) -> Self {
         Scenario { file, ..self }
+    }
+
+    /// Short timeouts that the fault runs into. A twin without the fault keeps the guide's
+    /// timeouts, so that its outcome does not depend on the speed of the machine.
+    fn timeouts(self, timeouts: &'static [Change]) -> Self {
+        Scenario { timeouts, ..self }
     }
 
     /// The twin differs by its file, which is the guide's with these changes; the fault stays.
@@ -99,9 +115,13 @@ impl Scenario {
     fn once(&self, subject: Subject, twin: bool) -> Facts {
         let file = if twin { self.twin_file.unwrap_or(self.file) } else { self.file };
         let fault = !twin || self.twin_file.is_some();
-        let stage = Stage::set(subject, self.servers, file, fault);
-        (self.play)(&stage);
-        stage.facts()
+        let changes = [file, if fault { self.timeouts } else { &[] }].concat();
+
+        eventually("a run in which the server responds in time", || {
+            let stage = Stage::set(subject, self.servers, &changes, fault);
+            (self.play)(&stage);
+            stage.facts()
+        })
     }
 
     fn compare(&self, theirs: &[String], ours: &[String], used: &mut [bool]) -> Result<(), String> {

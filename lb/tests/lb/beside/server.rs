@@ -1,24 +1,33 @@
 //! Servers that die, hang, answer nonsense, or take their time.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::stage::{post, served, served_bytes};
 use super::{Stage, play, scenario};
 use crate::harness::*;
 
-/// A short time for a server, and no check while the scenario lasts.
+/// A server has [`SHORT`] to respond.
 const QUICK: &[super::Change] = &[("timeout server 1m", "timeout server 2s")];
 /// Why fewer requests than at HAProxy have to be sent on.
 const FEWER: &str = "a repeat takes no other request's turn, so fewer meet the dead server";
-const QUICK_CONNECT: super::Change = ("timeout connect 10s", "timeout connect 300ms");
 
 /// Plays a POST, which neither balancer repeats, at a server that acts so.
 fn posted(stage: &Stage, act: Act) {
+    let is_silent = matches!(act, Act::Hang);
     if stage.fault {
         stage.act(1, move |_| act.clone());
     }
-    let mut talk = stage.connect();
-    let reply = stage.ask_on(&mut talk, &post("/x", "abc"));
+
+    let began = Instant::now();
+    let reply = stage.ask(&post("/x", "abc"));
+    let has_timed_out = reply.status == 504 && began.elapsed() >= SHORT;
+
+    // A busy machine can stall the server beyond the timeout, but the request must have been sent.
+    eventually("the server reads the request", || stage.servers[0].seen().pop());
+    if has_timed_out && !is_silent {
+        stage.void();
+    }
+
     stage.fact(format!("cut: {}", reply.body == "<cut>"));
     stage.note_log(1);
     stage.note_counts();
@@ -31,22 +40,19 @@ fn posted(stage: &Stage, act: Act) {
 #[test]
 fn failing_servers_are_met_as_by_haproxy() {
     play(&[
-        scenario("a server that says nothing is 504", |stage| posted(stage, Act::Hang)).file(QUICK),
-        scenario("a longer time waits for a slow server", |stage| {
-            let mut talk = stage.connect();
+        scenario("a server that says nothing is 504, and a slow server is awaited", |stage| {
             stage.act(1, |_| {
                 std::thread::sleep(SHORT);
                 served(200, "late")
             });
-            stage.ask_on(&mut talk, &post("/x", "abc"));
-            stage.note_log(1);
+            posted(stage, Act::Hang);
         })
-        .twin(&[("timeout server 1m", "timeout server 100ms")]),
+        .timeouts(QUICK),
         scenario("a server that stalls midway is cut", |stage| {
             let head = b"HTTP/1.1 200 OK\r\nX-By: s\r\nContent-Length: 9\r\n\r\nabc";
             posted(stage, Act::Stall(head.to_vec()));
         })
-        .file(QUICK),
+        .timeouts(QUICK),
         scenario("a server that dies midway cuts the answer", |stage| {
             let head = b"HTTP/1.1 200 OK\r\nX-By: s\r\nContent-Length: 9\r\n\r\nabc";
             posted(stage, Act::Last(head.to_vec()));
@@ -160,10 +166,7 @@ fn failing_servers_are_met_as_by_haproxy() {
             stage.note_fields("alertmanager1", &["wretr", "wredis", "econ"]);
         })
         .servers(2)
-        .file(&[
-            ("    option redispatch\n    retries 3\n", "    retries 1\n"),
-            ("timeout connect 10s", "timeout connect 1s"),
-        ])
+        .file(&[("    option redispatch\n    retries 3\n", "    retries 1\n")])
         .twin(&[("retries 3", "retries 1")])
         .better(
             "alertmanager1: wretr=0 wredis=4 econ=0",
@@ -181,7 +184,7 @@ fn failing_servers_are_met_as_by_haproxy() {
                 stage.fact(asking.join().unwrap().to_string());
             });
         })
-        .file(&[QUICK_CONNECT, ("retries 3", "retries 30")])
+        .file(&[("retries 3", "retries 60")])
         .twin(&[("retries 3", "retries 0")]),
         scenario("all refuse: 503 after all retries", |stage| {
             if stage.fault {
@@ -194,8 +197,7 @@ fn failing_servers_are_met_as_by_haproxy() {
                 &["econ", "wretr", "wredis", "eresp", "stot", "lbtot"],
             );
             stage.note_fields("BACKEND", &["econ", "wretr", "wredis", "hrsp_5xx"]);
-        })
-        .file(&[("timeout connect 10s", "timeout connect 50ms")]),
+        }),
         scenario("a server that never accepts costs a redispatch", |stage| {
             let hole = stage.fault.then(|| black_hole(stage));
             let statuses: Vec<_> = (0..2).map(|_| stage.quiet("/").status.to_string()).collect();
@@ -204,7 +206,7 @@ fn failing_servers_are_met_as_by_haproxy() {
             drop(hole);
         })
         .servers(2)
-        .file(&[QUICK_CONNECT])
+        .timeouts(&[("timeout connect 10s", "timeout connect 2s")])
         .better("alertmanager1: wredis=2 econ=0", "alertmanager1: wredis=1 econ=0", FEWER),
         scenario("a server that never accepts, alone: 503", |stage| {
             let hole = stage.fault.then(|| black_hole(stage));
@@ -213,7 +215,8 @@ fn failing_servers_are_met_as_by_haproxy() {
             stage.note_fields("alertmanager1", &["econ", "wretr"]);
             drop(hole);
         })
-        .file(&[("timeout connect 10s", "timeout connect 100ms"), ("retries 3", "retries 1")]),
+        .file(&[("retries 3", "retries 1")])
+        .timeouts(&[("timeout connect 10s", "timeout connect 100ms")]),
         scenario("a body survives a refused connection", |stage| {
             if stage.fault {
                 stage.servers[0].kill();

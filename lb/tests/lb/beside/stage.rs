@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
 use super::{Change, Facts};
@@ -34,6 +35,7 @@ pub(crate) struct Stage {
     address: SocketAddr,
     behaviours: Vec<Arc<Mutex<Behaviour>>>,
     facts: Mutex<Facts>,
+    is_void: AtomicBool,
     _directory: tempfile::TempDir,
 }
 
@@ -93,6 +95,7 @@ impl Stage {
             address,
             behaviours,
             facts: Mutex::default(),
+            is_void: AtomicBool::new(false),
             running,
             _directory: directory,
         };
@@ -121,8 +124,14 @@ impl Stage {
         self.facts.lock().unwrap().push(text.into());
     }
 
-    pub(crate) fn facts(self) -> Facts {
-        std::mem::take(&mut self.facts.lock().unwrap())
+    /// Has the scenario played again, because the machine was too slow to cause its fault.
+    pub(crate) fn void(&self) {
+        self.is_void.store(true, SeqCst);
+    }
+
+    /// `None` if the run is void.
+    pub(crate) fn facts(self) -> Option<Facts> {
+        (!self.is_void.load(SeqCst)).then(|| std::mem::take(&mut *self.facts.lock().unwrap()))
     }
 
     pub(crate) fn connect(&self) -> RawClient {
