@@ -1,5 +1,6 @@
 """What `failover` and `targets` share: a schedule, a webhook, its figures, and isolation."""
 import json
+import math
 import os
 import resource
 import shutil
@@ -99,23 +100,37 @@ class Webhook(BaseHTTPRequestHandler):
 
 @dataclass
 class Tally:
-    """A page is an alert's first notification as firing."""
+    """A page is an alert's first notification as firing.
+
+    A page after the alert's end, such as a catch-up, is late, and its delay is in both lists. A
+    late page that no resolution follows is false.
+    """
 
     lost: int = 0
     delays: list[float] = field(default_factory=list)
+    late_delays: list[float] = field(default_factory=list)
+    false_pages: int = 0
     repeated_pages: int = 0
     repeated_resolutions: int = 0
 
-    def add(self, receiver: Receiver, alert: str, start: float) -> None:
+    def add(self, receiver: Receiver, alert: str, start: float, end: float = math.inf) -> None:
         received = [one for one in receiver.delivered if one.alert == alert]
         firing = [one.at for one in received if one.status == "firing"]
         self.repeated_pages += max(0, len(firing) - 1)
         self.repeated_resolutions += max(0, len(received) - len(firing) - 1)
 
-        if firing:
-            self.delays.append(max(0, min(firing) - start - GROUP_WAIT))
-        else:
+        if not firing:
             self.lost += 1
+            return
+
+        delay = max(0, min(firing) - start - GROUP_WAIT)
+        self.delays.append(delay)
+
+        if min(firing) > end:
+            if received[-1].status == "resolved":
+                self.late_delays.append(delay)
+            else:
+                self.false_pages += 1
 
 
 def member_name(node: Node) -> str:
