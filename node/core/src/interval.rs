@@ -120,14 +120,6 @@ impl TimeInterval {
             && years.is_none()
     }
 
-    /// Whether the time is 23:59 in the interval's location.
-    pub(crate) fn is_last_minute_of_day(&self, at: Timestamp) -> bool {
-        let zone = self.location.clone().unwrap_or(TimeZone::UTC);
-        let local = at.to_zoned_datetime(zone).datetime();
-
-        (local.hour(), local.minute()) == (23, 59)
-    }
-
     /// Whether the moment is inside.
     #[must_use]
     pub fn contains(&self, at: Timestamp) -> bool {
@@ -137,7 +129,7 @@ impl TimeInterval {
             u16::from(local.hour().unsigned_abs()) * 60 + u16::from(local.minute().unsigned_abs());
         let weekday = local.weekday().to_sunday_zero_offset().unsigned_abs();
         let days = i32::from(local.days_in_month());
-        any(self.times.as_ref(), |range| range.start <= minute && minute < range.end)
+        any(self.times.as_ref(), |range| range.contains(minute))
             && any(self.weekdays.as_ref(), |range| range.contains(weekday))
             && any(self.days_of_month.as_ref(), |range| {
                 range.contains(i32::from(local.day()), days)

@@ -120,7 +120,7 @@ pub fn out_of_hours(route: &Route, intervals: &Intervals, tick: Timestamp) -> Op
     (!by.is_empty()).then_some(OutOfHours { why: Suppression::MuteInterval, by })
 }
 
-/// The first moment from `from` to `until` at which the end of a mute may bring a flush forward.
+/// The first of `from` and the full minutes up to `until` at which no time interval mutes the route.
 #[must_use]
 pub fn opens_at(
     route: &Route,
@@ -128,33 +128,13 @@ pub fn opens_at(
     from: Timestamp,
     until: Timestamp,
 ) -> Option<Timestamp> {
-    open_moments(route, intervals, from, until).find(|at| !is_midnight_gap(route, intervals, *at))
-}
-
-/// Of `from` and the full minutes up to `until`, those at which no time interval mutes the route.
-fn open_moments(
-    route: &Route,
-    intervals: &Intervals,
-    from: Timestamp,
-    until: Timestamp,
-) -> impl Iterator<Item = Timestamp> {
     let minute = |number: i64| Timestamp::from_second(number.checked_mul(60)?).ok();
     let next = from.as_second().div_euclid(60) + 1;
 
     std::iter::once(from)
         .chain((next..).map_while(minute))
-        .take_while(move |moment| *moment <= until)
-        .filter(|moment| out_of_hours(route, intervals, *moment).is_none())
-}
-
-/// Whether the route is open only from 23:59 to midnight. Its author has most likely meant `24:00`.
-fn is_midnight_gap(route: &Route, intervals: &Intervals, at: Timestamp) -> bool {
-    let named = route.mute.iter().chain(&route.active).filter_map(|name| intervals.get(name));
-    let is_muted = |at| out_of_hours(route, intervals, at).is_some();
-
-    named.flat_map(|one| &one.intervals).any(|interval| interval.is_last_minute_of_day(at))
-        && is_muted(time::sub(at, MINUTE))
-        && is_muted(time::add(at, MINUTE))
+        .take_while(|moment| *moment <= until)
+        .find(|moment| out_of_hours(route, intervals, *moment).is_none())
 }
 
 /// The last moment after `from` and until `until` at which a minute ended that muted the route.
@@ -180,7 +160,7 @@ pub fn last_opened(
 /// The first moment within the next eight days at which no time interval mutes the route.
 #[must_use]
 pub fn opens_soon(route: &Route, intervals: &Intervals, now: Timestamp) -> Option<Timestamp> {
-    open_moments(route, intervals, now, time::add(now, OPENS_WITHIN)).next()
+    opens_at(route, intervals, now, time::add(now, OPENS_WITHIN))
 }
 
 #[cfg(test)]
@@ -235,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_opening_from_23_59_to_local_midnight_brings_no_flush_forward() {
+    fn a_range_that_ends_at_23_59_lasts_until_local_midnight() {
         let child = RouteSpec { mute: vec!["night".into()], ..RouteSpec::default() };
         let root =
             RouteSpec { receiver: Some("x".into()), routes: vec![child], ..RouteSpec::default() };
@@ -246,7 +226,7 @@ mod tests {
         for (ranges, from, expected) in [
             ([("22:00", "23:59"), ("00:00", "07:00")], "22T23:50", "23T07:00"),
             ([("22:00", "23:59"), ("00:00", "07:00")], "22T23:59:30", "23T07:00"),
-            ([("22:00", "23:59"), ("00:01", "07:00")], "22T23:50", "22T23:59"),
+            ([("22:00", "23:59"), ("00:01", "07:00")], "22T23:50", "23T00:00"),
             ([("22:00", "23:58"), ("00:00", "07:00")], "22T23:59", "22T23:59"),
             // This opening is at 23:59 in UTC.
             ([("00:00", "01:59"), ("02:00", "07:00")], "23T01:50", "23T01:59"),

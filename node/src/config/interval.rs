@@ -96,11 +96,6 @@ fn times(block: &mut Block<'_>) -> Option<Vec<TimeRange>> {
     for item in field.list() {
         let section = item.section_or_empty();
         let (start, end) = (section.text_or("start_time", ""), section.text_or("end_time", ""));
-        if let Some(field) = section.given("end_time").filter(|_| end == "23:59") {
-            let message = "the end is not included, so the last minute of the day is left out";
-            block.rules.advise(&field, message, "write 24:00 for the end of the day");
-        }
-
         match TimeRange::parse(&start, &end) {
             Ok(range) => {
                 let entry = |key: &str, text: String| (key.to_owned(), text.into());

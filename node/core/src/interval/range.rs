@@ -25,6 +25,14 @@ impl TimeRange {
         if start < end { Ok(Self { start, end }) } else { Err(BadInterval::TimesReversed) }
     }
 
+    /// Whether that minute of the day is inside. People write `23:59` for the end of the day.
+    #[must_use]
+    pub fn contains(&self, minute: u16) -> bool {
+        const LAST_MINUTE: u16 = 23 * 60 + 59;
+
+        self.start <= minute && (minute < self.end || self.end == LAST_MINUTE)
+    }
+
     /// `HH:MM` of the start.
     #[must_use]
     pub fn start_text(&self) -> String {

@@ -356,17 +356,6 @@ fn check_advice(text: &str, is_expected: bool) {
 }
 
 #[test]
-fn a_day_that_ends_at_23_59_gets_advice() {
-    for (end, is_expected) in [("23:59", true), ("24:00", false), ("23:00", false)] {
-        let text = format!(
-            "route: {{receiver: r}}\nreceivers: [{{name: r}}]\ntime_intervals:\n- name: night\n  \
-             time_intervals: [times: [{{start_time: '22:00', end_time: '{end}'}}]]"
-        );
-        check_advice(&text, is_expected);
-    }
-}
-
-#[test]
 fn an_unusable_proxy_gets_advice_and_shows_no_password() {
     for (url, is_unusable, shown) in [
         ("http://u:pa55@proxy:3128", false, "http://u:xxxxx@proxy:3128"),
