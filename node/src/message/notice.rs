@@ -112,11 +112,13 @@ impl Data {
         if firing == 0 && *muted > 0 {
             notices.push(Notice::new(still_firing(*muted, "silenced or inhibited")));
         }
+
+        notices.extend(self.expiry_notice());
         notices
     }
 
-    /// Only for readable texts. The notice claims no failure, because scripts recover by expiry.
-    pub(super) fn expiry_notice(&self) -> Option<Notice> {
+    /// The notice claims no failure, because scripts recover by expiry.
+    fn expiry_notice(&self) -> Option<Notice> {
         // A catch-up has the status firing, and may have expired too.
         let alerts = self.alerts.iter();
         let expired = alerts.filter(|one| self.situation.expired.contains(&one.fingerprint));

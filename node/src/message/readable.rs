@@ -72,7 +72,7 @@ impl Readable {
         let mut added = alerts.clone();
         added.retain(|alert| data.situation.added.contains(&alert.fingerprint));
 
-        let notices = || data.notices().into_iter().chain(data.expiry_notice());
+        let notices = || data.notices().into_iter();
         let notice_beside_title = notice_line(notices().filter(|one| !title.contains(&one.mark)));
 
         Self {
