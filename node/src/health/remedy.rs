@@ -30,8 +30,13 @@ const SERVICE: &str = "Check the service behind the receiver. A slow one needs a
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 25] = [
-    (&["telegram: unauthorized", "telegram: not found"], TELEGRAM_TOKEN),
+const BY_TEXT: [(&[&str], &str); 27] = [
+    (&["telegram: unauthorized"], TELEGRAM_TOKEN),
+    (
+        &["telegram: not found"],
+        "Correct `bot_token`, and check that `api_url` holds neither the token nor `/sendMessage`.",
+    ),
+    (&["no active devices"], "Enable a device of this user in Pushover, or correct `device`."),
     (
         &[
             "telegram: forbidden",
@@ -143,7 +148,14 @@ fn by_text(error: &str) -> &'static str {
 fn by_status(status: u16) -> &'static str {
     match status {
         401 | 403 => LOGIN,
-        404 | 410 => "Correct the receiver's URL or channel. A revoked webhook needs a new URL.",
+        302 => "Use the URL of the service itself, or add the login that it asks for.",
+        404 | 410 => {
+            "Correct the receiver's URL or channel. A revoked webhook needs a new URL, and an \
+             `api_url` must not end with the endpoint that Tocsin appends."
+        }
+        405 => {
+            "Correct the receiver's URL. An `api_url` must not end with the endpoint that Tocsin appends."
+        }
         407 => PROXY,
         413 => TOO_LARGE,
         429 => RATE_LIMIT,

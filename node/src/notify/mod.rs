@@ -650,6 +650,7 @@ mod tests {
     mod documented;
     mod every;
     mod large;
+    mod losses;
     mod recipes;
     mod rehearsal;
     mod secret_files;

@@ -22,6 +22,7 @@ use crate::config_reader::http::{HttpConfig, of_receiver};
 use crate::config_reader::tree::Tree;
 use crate::message::Dialect;
 use crate::message::cut::{TextLimit, is_blank, json_bytes, one_line};
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
@@ -69,6 +70,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global jira_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| path.ends_with("/issue") || path.ends_with("/search"));
     Config {
         http,
         api_url,
@@ -302,7 +304,8 @@ impl Sender {
                 .is_ok_and(|at: Timestamp| minutes * 60 < time::since(call.now, at).as_secs()),
             None => fields.status.iter().any(|status| status.category.key == "done"),
         };
-        let is_ours = fields.labels.iter().any(|one| one == label);
+        // Jira also finds a moved issue by its former key, but refuses our edits in another project.
+        let is_ours = issue.key == key && fields.labels.iter().any(|one| one == label);
         Ok((is_ours && !is_declined && !is_over).then_some(issue))
     }
 

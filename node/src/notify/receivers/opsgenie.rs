@@ -14,6 +14,7 @@ use crate::config_reader::Block;
 use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::cut::{TextLimit, is_blank};
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
@@ -68,6 +69,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global opsgenie_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| path.ends_with("/v2/alerts") || path.ends_with("/v2"));
     if api_url.host_str().is_some_and(|host| host.ends_with(".opsgenie.com")) && !block.rules.shown
     {
         block.section().warn(

@@ -91,6 +91,7 @@ fn duration(block: &mut Block<'_>, key: &'static str, default: Duration) -> Dura
 }
 
 const URL: &str = "https://api.pushover.net/1/messages.json";
+const NO_DEVICE: &str = "no active devices";
 const TITLE_MAX: TextLimit = TextLimit::chars(250);
 const MESSAGE_MAX: TextLimit = TextLimit::chars(1024);
 const LINK_MAX: TextLimit = TextLimit::chars(512);
@@ -155,7 +156,9 @@ impl Notify for Sender {
         let is_login_refused = reply["token"] == "invalid" || reply["user"] == "invalid";
         answer.check().map_err(|error| error.of_credentials_if(is_login_refused))?;
 
-        if reply["status"] == 0 {
+        // Pushover reports success for a user whose devices are all disabled.
+        let has_no_device = reply["info"].as_str().is_some_and(|info| info.contains(NO_DEVICE));
+        if reply["status"] == 0 || has_no_device {
             let what = format!("error response from Pushover: {}", answer.text());
             return Err(SendError::refused(what, FailureReason::ClientError));
         }

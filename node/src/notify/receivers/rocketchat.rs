@@ -13,6 +13,7 @@ use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::ChatMarkup;
 use crate::message::cut::{TextLimit, is_blank};
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
@@ -73,6 +74,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global rocketchat_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| {
+        path.ends_with("/api/v1") || path.ends_with("/chat.postMessage")
+    });
     let outer = &global.rocketchat_token_id;
     let token_id = block.nearest_source("token_id", "token_id_file", outer);
     if token_id.is_none() {
@@ -267,7 +271,7 @@ impl Sender {
         let title = call.cut_title("title", &call.heading(&config.title), TITLE_MAX);
         let attachment = RocketChatAttachment {
             title_link: call.optional("title_link", &config.title_link),
-            text: call.main_text("text", &call.body("text", &config.text), &title, TextLimit::NONE),
+            text: call.main_text("text", &call.body("text", &config.text), &title, MESSAGE_MAX),
             title,
             image_url: call.optional("image_url", &config.image_url),
             thumb_url: call.optional("thumb_url", &config.thumb_url),

@@ -15,6 +15,7 @@ use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::config_reader::{Block, Form};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{ChatMarkup, Dialect, Markup};
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
 use crate::notify::support::footer::Footer;
 use crate::notify::support::json;
@@ -53,6 +54,10 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global telegram_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| {
+        path.split('/')
+            .any(|part| part == "sendMessage" || (part.starts_with("bot") && part.contains(':')))
+    });
     let outer = &global.telegram_bot_token;
     let bot_token = block.source("bot_token", "bot_token_file", Form::Text, outer);
     if bot_token.is_none() {

@@ -12,6 +12,7 @@ use crate::config_reader::Block;
 use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::cut::TextLimit;
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
 use crate::notify::support::directory;
 use crate::notify::support::json;
@@ -60,6 +61,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global victorops_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| path.contains("/20131114/alert/"));
     let routing_key = block.required("routing_key");
     let config = Config {
         http,

@@ -16,6 +16,7 @@ use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::config_reader::{Block, Form};
 use crate::message::cut::TextLimit;
 use crate::message::{ChatMarkup, Dialect};
+use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::bots::WECOM_BUSY;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
@@ -63,6 +64,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         "api_url",
         "no api_url is set; set it here, or as global wechat_api_url",
     );
+    warn_of_endpoint(block, &api_url, |path| {
+        path.ends_with("/message/send") || path.ends_with("/gettoken")
+    });
     Config {
         http,
         api_secret,

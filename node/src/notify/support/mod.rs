@@ -1,5 +1,6 @@
 //! Code that receivers share. Nothing here imports a receiver.
 
+pub(super) mod base_url;
 pub(super) mod bots;
 pub(super) mod built_in;
 pub(super) mod call;

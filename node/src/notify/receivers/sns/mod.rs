@@ -122,6 +122,8 @@ const TOTAL_MAX: TextLimit = TextLimit::bytes(256 << 10);
 const PHONE_MAX: TextLimit = TextLimit::bytes(1600);
 const SUBJECT_MAX: TextLimit = TextLimit::utf16(99);
 const ATTRIBUTE_TYPE: &str = "String";
+/// SNS discards a message with more attributes for a raw subscription of SQS.
+const ATTRIBUTES_MAX: usize = 10;
 /// The attribute of a message that was cut.
 const TRUNCATED: (&str, &str) = ("truncated", "true");
 /// Error codes of the service for too many requests; the status is 400.
@@ -257,7 +259,9 @@ impl Sender {
         if TOTAL_MAX.divided(2).share(attributes.values_mut()) {
             call.warn_of_cut("attributes");
         }
-        attributes.extend([pair(TRUNCATED.0, TRUNCATED.1)]);
+        if attributes.len() < ATTRIBUTES_MAX {
+            attributes.extend([pair(TRUNCATED.0, TRUNCATED.1)]);
+        }
         let message = call.main_text("message", &message, "", room(&attributes));
         // One character outside the GSM alphabet more than doubles the parts of an SMS.
         Ok((if is_sms { message.replace('…', "...") } else { message }, attributes))
