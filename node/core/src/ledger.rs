@@ -119,7 +119,7 @@ pub struct Confirmed {
     pub tick: Timestamp,
     /// More may follow soon: the message was a catch-up, or has left out old debts.
     pub is_partial: bool,
-    /// A redirect has dropped the body, so the message has reached nobody.
+    /// Only in records of 1.5.0: a redirect has dropped the body, so nobody has got the message.
     pub is_lost: bool,
     /// What the integration keeps for its next message.
     pub data: BTreeMap<String, DataValue>,

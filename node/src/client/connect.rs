@@ -438,13 +438,13 @@ mod tests {
 
     #[tokio::test]
     async fn redirects_are_followed_as_without_a_name() {
-        for (status, line) in [(302, "GET /new HTTP/1.1"), (307, "POST /new HTTP/1.1")] {
+        for (status, line) in [(303, "GET /new HTTP/1.1"), (307, "POST /new HTTP/1.1")] {
             let (server, ca) =
                 server([Reply::redirect(status, "/new"), Reply::text(200, "")]).await;
             let login = "    authorization:\n      credentials: abc\n";
             send(&server.notifier(&webhook("URL", &ca, login)), &firing()).await.unwrap();
             let seen = server.seen().remove(1);
-            assert_eq!((seen.line.as_str(), seen.body.is_empty()), (line, status == 302));
+            assert_eq!((seen.line.as_str(), seen.body.is_empty()), (line, status == 303));
             assert_eq!(seen.header("authorization"), "Bearer abc");
         }
         let (server, ca) = server([Reply::redirect(302, "/")]).await;

@@ -17,7 +17,6 @@ use tocsin_service::clock::{Clock as _, SystemClock};
 use url::{Position, Url};
 
 use super::connect::Forwarded;
-use super::redirect::BodyDropped;
 use super::{BoxError, FailureReason, SendError, secret_header};
 
 /// For the body of an answer whose status is known; shorter in tests.
@@ -98,8 +97,6 @@ pub struct Answer {
     /// The status code.
     pub status: u16,
     pub(crate) headers: HeaderMap,
-    /// Set if this is the answer to a redirected request that lacked the body.
-    pub(crate) body_dropped: Option<BodyDropped>,
     /// Whether the response has come through a proxy that may have made it.
     pub(crate) is_forwarded: bool,
     /// `Content-Type` as sent, or empty.
@@ -157,7 +154,6 @@ impl Answer {
         let answer = Self {
             status,
             headers: head.headers,
-            body_dropped: head.extensions.get().copied(),
             is_forwarded: head.extensions.get::<Forwarded>().is_some(),
             content_type,
             retry_after,

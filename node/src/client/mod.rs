@@ -1,5 +1,5 @@
-//! The HTTP client of receivers, events, traces, `amtool` and `migrate`: all settings of `http_config`, and redirects as Go's
-//! client follows them. It knows neither payloads nor which answers to retry.
+//! The HTTP client of receivers, events, traces, `amtool` and `migrate`: all settings of `http_config`, and
+//! redirects. It knows neither payloads nor which answers to retry.
 
 mod connect;
 mod deny;
@@ -39,7 +39,7 @@ pub(crate) use message::retry_after;
 pub use message::{Answer, Request};
 pub(crate) use oauth::Tokens;
 pub(crate) use proxy::{Proxies, environment};
-use redirect::BodyDropped;
+use redirect::AfterAcceptance;
 use tls::Material;
 #[cfg(test)]
 pub(crate) use wire::Dialer;
@@ -163,11 +163,17 @@ impl Client {
 
     /// Sends a notification and reads the answer, whatever its status.
     /// # Errors
-    /// When the network fails: retryable, without a URL in the text.
+    /// When the network fails: retryable, without a URL in the text. A 302 that is not followed is
+    /// a refusal, whatever its body says.
     pub(crate) async fn send(&self, request: Request) -> Result<Answer, SendError> {
         let what = format!("{} <redacted>", request.method.as_str().to_lowercase());
         let (response, _span) = self.respond(request, &what).await?;
-        Ok(Answer::read(response).await)
+        let answer = Answer::read(response).await;
+
+        if answer.status == 302 {
+            return Err(answer.failure("the message was redirected, and has not been accepted"));
+        }
+        Ok(answer)
     }
 
     /// Sends a request and reads the whole answer, whatever its status.
@@ -197,7 +203,7 @@ impl Client {
 
             // A service may have accepted the message before it redirected.
             let is_refused = response.status() == http::StatusCode::UNAUTHORIZED
-                && response.extensions().get::<BodyDropped>().is_none();
+                && response.extensions().get::<AfterAcceptance>().is_none();
             match (&self.tokens, request.headers.get(AUTHORIZATION)) {
                 (Some(tokens), Some(token)) if is_refused && may_renew_token => {
                     tokens.forget(token);
@@ -271,7 +277,7 @@ impl Client {
         first: &Request,
     ) -> Result<http::Response<Incoming>, BoxError> {
         let (mut redirected, mut redirects, mut repeats) = (None::<Box<Request>>, 0, 0);
-        let mut body_dropped = None;
+        let mut is_accepted = false;
         loop {
             let request = redirected.as_deref().unwrap_or(first);
             let mut response = match connections.request(request.message()?).await {
@@ -281,8 +287,8 @@ impl Client {
                 }
                 response => response?,
             };
-            if let Some(dropped) = body_dropped {
-                response.extensions_mut().insert(dropped);
+            if is_accepted {
+                response.extensions_mut().insert(AfterAcceptance);
             }
 
             if !self.config.follow_redirects {
@@ -295,13 +301,7 @@ impl Client {
             }
             self.deny.check(&next.url)?;
 
-            if next.method != request.method {
-                let status = response.status().as_u16();
-                let [from, to] =
-                    [&request.url, &next.url].map(|url| url.path().trim_end_matches('/'));
-                let is_move = status == 301 || (status == 302 && from == to);
-                body_dropped = Some(BodyDropped { status, is_move });
-            }
+            is_accepted |= next.method != request.method;
             (redirected, redirects) = (Some(Box::new(next)), redirects + 1);
         }
     }
@@ -508,9 +508,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_found_page_is_fetched_and_a_moved_service_gets_the_document() {
+    async fn a_result_is_fetched_and_a_moved_service_gets_the_document() {
         for (status, method, has_body) in
-            [(302, "GET", false), (303, "GET", false), (307, "POST", true), (308, "POST", true)]
+            [(301, "POST", true), (303, "GET", false), (307, "POST", true), (308, "POST", true)]
         {
             let server = Server::start([Reply::redirect(status, "/new"), Reply::text(200, "")]);
             send(&server.notifier(&webhook("URL", "bearer_token: abc")), &firing()).await.unwrap();
@@ -547,7 +547,7 @@ mod tests {
     async fn redirects_end() {
         let text =
             failure(&webhook("URL", "follow_redirects: false"), Reply::redirect(302, "/")).await;
-        assert_eq!(text, "final other: unexpected status code 302");
+        assert!(text.starts_with("final other: unexpected status code 302: "), "{text}");
         let text =
             failure(&webhook("URL", "follow_redirects: true"), Reply::redirect(307, "/")).await;
         assert!(
@@ -652,7 +652,7 @@ mod tests {
             ([401, 200], true, "Bearer t1, Bearer t2"),
             ([401, 401], false, "Bearer t1, Bearer t2"),
             ([403, 200], false, "Bearer t1"),
-            ([302, 401], false, "Bearer t1, Bearer t1"),
+            ([303, 401], false, "Bearer t1, Bearer t1"),
         ] {
             let issuer = issuer();
             let server = Server::start(statuses.map(|status| Reply::redirect(status, "/")));

@@ -1,4 +1,5 @@
-//! Requests that follow a redirect. Source: Go, `net/http/client.go`, `redirectBehavior` and `shouldCopyHeaderOnRedirect`.
+//! Requests that follow a redirect. Credentials follow as in Go's `net/http`. Unlike there, a
+//! redirect never turns a message that has not been processed into a `GET`.
 
 use http::header::{
     AUTHORIZATION, CONTENT_ENCODING, CONTENT_LANGUAGE, CONTENT_LOCATION, CONTENT_TYPE, COOKIE,
@@ -23,15 +24,9 @@ const OF_HOST: [HeaderName; 6] = [
     WWW_AUTHENTICATE,
 ];
 
-/// A redirect has turned a request into a `GET` without a body.
+/// Marks the response to a `GET` that has fetched the result of an accepted message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BodyDropped {
-    /// Status of the redirect.
-    pub(crate) status: u16,
-    /// Whether the address has moved. Otherwise the service may have accepted the message and
-    /// redirected to its response, as Google Apps Script does.
-    pub(crate) is_move: bool,
-}
+pub(super) struct AfterAcceptance;
 
 /// The next request when the answer to `request` is a redirect. `first` is the URL before all redirects.
 /// # Errors
@@ -42,15 +37,21 @@ pub(super) fn next(
     status: StatusCode,
     headers: &HeaderMap,
 ) -> Result<Option<Request>, BoxError> {
-    let keeps_body = match status.as_u16() {
-        301..=303 => false,
-        307 | 308 => true,
-        _ => return Ok(None),
-    };
     let location = headers.get(LOCATION).and_then(|value| str::from_utf8(value.as_bytes()).ok());
     let Some(url) = location.and_then(|location| request.url.join(location).ok()) else {
         return Ok(None);
     };
+
+    let [old_path, new_path] = [&request.url, &url].map(|url| url.path().trim_end_matches('/'));
+    let keeps_body = match status.as_u16() {
+        301 | 307 | 308 => true,
+        302 if request.method.is_safe() || old_path == new_path => true,
+        302 if is_script_result(&url) => false,
+        303 => false,
+        // Any other 302 most likely leads to a login page, which responds with 200.
+        _ => return Ok(None),
+    };
+
     let (from, to) = (request.url.scheme(), url.scheme());
     if to != "https" && (to != "http" || from == "https") {
         return Err(format!("a redirect from {from} to {to} is not followed").into());
@@ -73,6 +74,11 @@ pub(super) fn next(
         next.headers.insert(AUTHORIZATION, secret_header(&login)?);
     }
     Ok(Some(next))
+}
+
+/// Google Apps Script processes a message, and then redirects to the result with 302.
+fn is_script_result(url: &Url) -> bool {
+    url.host_str() == Some("script.googleusercontent.com") || url.path() == "/macros/echo"
 }
 
 fn remove(headers: &mut HeaderMap, names: &[HeaderName]) {

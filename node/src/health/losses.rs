@@ -29,13 +29,6 @@ pub(super) fn lost_heartbeats(sources: &[HeartbeatSource], now: Timestamp) -> Op
 pub(super) fn finding(loss: &Loss) -> Finding {
     let Loss { subject, detail, .. } = loss;
     let (code, summary, cause, remedy) = match loss.kind {
-        LossKind::Redirect => (
-            Code::NotificationsLost,
-            format!("Notifications to {subject} lose their content in a redirect."),
-            format!("The URL of {detail} has moved, and the redirected request has no body."),
-            "Configure the new URL and reload. Often, only http:// must change to https://. The \
-             lost alerts are sent again with their group's next repeat or change.",
-        ),
         LossKind::Recipient => (
             Code::NotificationsLost,
             format!("Notifications to {subject} miss some recipients."),

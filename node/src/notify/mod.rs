@@ -535,8 +535,8 @@ impl Notifier {
         let context = call.context;
         let warnings = Arc::clone(&call.warnings);
 
-        let result = self.request(context, self.sender.send(call)).await;
-        self.with_warnings(context, result, warnings.take())
+        let sent = self.request(context, self.sender.send(call)).await?;
+        Ok(self.with_warnings(context, sent, warnings.take()))
     }
 
     pub(crate) fn is_chat(&self) -> bool {
@@ -593,19 +593,8 @@ impl Notifier {
         result
     }
 
-    /// Logs the warnings of a success. A failure names a redirect, which is its likely cause.
-    fn with_warnings(
-        &self,
-        context: &Context,
-        result: Result<Sent, SendError>,
-        warnings: Vec<Warning>,
-    ) -> Result<Sent, SendError> {
-        let redirect = warnings.iter().find(|warning| warning.kind == WarningKind::Redirect);
-        let sent = result.map_err(|error| match redirect {
-            Some(redirect) => error.prefixed(&redirect.text),
-            None => error,
-        })?;
-
+    /// Logs the warnings of a success, and adds them to it.
+    fn with_warnings(&self, context: &Context, sent: Sent, warnings: Vec<Warning>) -> Sent {
         for warning in &warnings {
             warn!(
                 receiver = %self.receiver,
@@ -616,7 +605,7 @@ impl Notifier {
                 "notification sent with a warning"
             );
         }
-        Ok(Sent { warnings, ..sent })
+        Sent { warnings, ..sent }
     }
 }
 

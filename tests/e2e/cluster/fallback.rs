@@ -82,8 +82,8 @@ receivers:
 }
 
 #[test]
-fn a_redirect_that_drops_the_body_is_shown_and_counted() {
-    let hook = Server::start([Reply::redirect(302, "/login"), Reply::text(200, "")]);
+fn a_redirect_to_a_login_page_is_shown_as_a_refusal() {
+    let hook = Server::start([Reply::redirect(302, "/login")]);
     let config = format!(
         "{ROUTE}\nreceivers: [{{name: team, webhook_configs: [url: '{}']}}]",
         hook.url("/")
@@ -92,10 +92,6 @@ fn a_redirect_that_drops_the_body_is_shown_and_counted() {
     topology.post(&json!([firing("Down")]));
 
     let port = topology.nodes[0].port;
-    wait_explained(port, "warning: ");
-    assert!(
-        page(port, "/metrics")
-            .contains("tocsin_notification_warnings_total{reason=\"redirect\"} 1")
-    );
+    wait_explained(port, "the message was redirected, and has not been accepted");
     assert!(page(port, "/routes").contains("A flag has no effect."));
 }

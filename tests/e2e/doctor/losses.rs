@@ -58,25 +58,6 @@ fn a_secret_file_without_a_url_is_reported_until_it_is_corrected() {
 }
 
 #[test]
-fn a_moved_webhook_is_a_loss_and_a_redirect_to_a_response_is_none() {
-    let target = Sink::start();
-    let redirect = |status| Reply::redirect(status, &format!("{}x", target.url()));
-    let front = Server::start([redirect(302), redirect(301)]);
-    let mut site = Site::new(1);
-    let port = start(&mut site, &webhook(&front.url("/hook")), &[]);
-
-    post(port, &json!({"labels": {"alertname": "Accepted"}}));
-    site.wait_for(&[&url(port)], |report| {
-        is_healthy(report).filter(|()| report["members"][0]["process"]["delivered"] == 1)
-    });
-
-    post(port, &json!({"labels": {"alertname": "Lost"}}));
-    site.finds(port, "notifications_lost", "ops/webhook[0] has moved");
-    assert_eq!(reload(port), 200);
-    site.wait_for(&[&url(port)], is_healthy);
-}
-
-#[test]
 fn only_a_past_end_that_keeps_advancing_shows_a_slow_clock() {
     let pager = Sink::start();
     let mut site = Site::new(1);

@@ -82,9 +82,7 @@ impl Ledger {
                 }
             });
         }
-        if !message.is_lost {
-            self.note_confirmed(firing, moment);
-        }
+        self.note_confirmed(firing, moment);
 
         for hash in resolved {
             self.update(*hash, moment, |row| {

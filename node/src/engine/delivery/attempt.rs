@@ -491,13 +491,10 @@ impl AttemptTask {
     }
 
     /// Continues a postponed mail beyond any reload. A notification counts as failed at most once.
-    fn finish_partly_sent(&self, Sent { missed, postponed, warnings, .. }: Sent) {
+    fn finish_partly_sent(&self, Sent { missed, postponed, .. }: Sent) {
         let shared = &self.flush.shared;
         let ActiveIntegration { receiver, name, .. } = self.integration();
         let metrics = || self.flush.metrics(self.integration());
-        if warnings.iter().any(|warning| warning.is_loss) {
-            shared.note_loss(LossKind::Redirect, receiver, name);
-        }
         if missed {
             shared.note_loss(LossKind::Recipient, receiver, name);
             metrics().failure(FailureReason::Other);

@@ -161,7 +161,7 @@ impl AttemptTask {
             at,
             tick: batch.tick,
             is_partial: content.is_partial,
-            is_lost: sent.warnings.iter().any(|warning| warning.is_loss),
+            is_lost: false,
             data: data.clone(),
         };
         view.ledger.confirm(&content, message);

@@ -12,8 +12,6 @@ const LOSSES_MAX: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LossKind {
-    /// A receiver has moved, and the redirected request had no body.
-    Redirect,
     /// A service has accepted a message for only some of its recipients.
     Recipient,
     /// A notification was given up after failures.

@@ -15,7 +15,7 @@ use super::built_in::{headline, names};
 use super::purpose::{Built, Purpose};
 use super::render_place::RenderPlace;
 use super::style::Wording;
-use super::warning::{AttemptWarnings, SendWarning, WarningKind};
+use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
@@ -290,7 +290,7 @@ impl<'a> Call<'a> {
         self.query(client, request).await
     }
 
-    /// Sends a request that may be repeated, and notes a redirect that drops its body.
+    /// Sends a request that may be repeated.
     /// # Errors
     /// As [`Call::send`]; [`Built`] if the request is only built.
     pub(crate) async fn query(
@@ -309,15 +309,7 @@ impl<'a> Call<'a> {
         if let Some(turns) = turns {
             Box::pin(self.place.resume(turns)).await;
         }
-        let answer = answer?;
-
-        if let Some(redirect) = answer.body_dropped {
-            let status = redirect.status;
-            let text = format!("redirect {status} dropped the body, so the message may be lost");
-            let is_loss = redirect.is_move;
-            self.warnings.push(SendWarning { kind: WarningKind::Redirect, text, is_loss });
-        }
-        Ok(answer)
+        answer
     }
 
     /// Bounds requests by the configured timeout. An `async fn` would hold `work` twice.

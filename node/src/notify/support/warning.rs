@@ -9,15 +9,13 @@ pub enum WarningKind {
     Template,
     /// Alerts were left out of a group that is too large.
     Truncated,
-    /// A redirect dropped the body of a request.
-    Redirect,
     /// The service has accepted the message, and refused an update or a copy of it.
     FollowUp,
 }
 
 impl WarningKind {
     /// All kinds, in the order of their declaration.
-    pub const ALL: [Self; 4] = [Self::Template, Self::Truncated, Self::Redirect, Self::FollowUp];
+    pub const ALL: [Self; 3] = [Self::Template, Self::Truncated, Self::FollowUp];
 
     /// The value of the metric label.
     #[must_use]
@@ -25,7 +23,6 @@ impl WarningKind {
         match self {
             Self::Template => "template",
             Self::Truncated => "truncated",
-            Self::Redirect => "redirect",
             Self::FollowUp => "follow_up",
         }
     }
@@ -38,8 +35,6 @@ pub struct SendWarning {
     pub kind: WarningKind,
     /// One short line without secrets.
     pub text: String,
-    /// Whether the message has not arrived, although the last response was a success.
-    pub is_loss: bool,
 }
 
 /// The warnings of one attempt: the first of each kind.
@@ -48,13 +43,9 @@ pub(crate) struct AttemptWarnings(Mutex<Vec<SendWarning>>);
 
 impl AttemptWarnings {
     pub(crate) fn add(&self, kind: WarningKind, text: String) {
-        self.push(SendWarning { kind, text, is_loss: false });
-    }
-
-    pub(crate) fn push(&self, warning: SendWarning) {
         let mut warnings = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if warnings.iter().all(|known| known.kind != warning.kind) {
-            warnings.push(warning);
+        if warnings.iter().all(|known| known.kind != kind) {
+            warnings.push(SendWarning { kind, text });
         }
     }
 

@@ -191,31 +191,19 @@ async fn a_failure_inside_a_200_is_a_failure() {
 }
 
 #[tokio::test]
-async fn a_redirect_that_drops_the_body_is_a_warning() {
+async fn no_service_counts_a_message_as_sent_that_a_redirect_has_dropped() {
     for sample in samples() {
-        for (status, warnings) in [(301, 1), (302, 1), (303, 1), (307, 0)] {
+        for (status, is_sent) in [(301, true), (302, false), (307, true)] {
             let mut answers = sample.but_last(|_| Reply::redirect(status, "/SECRET/moved"));
-            answers.push(Reply::redirect(308, "/SECRET/again"));
             answers.extend(sample.good().pop());
             let service = sample.service(answers, false).await;
 
-            let sent = send(&service.notifier, &firing()).await.unwrap();
+            let result = send(&service.notifier, &firing()).await;
 
-            assert_eq!(sent.warnings.len(), warnings, "{} {status}", sample.name);
-            for warning in sent.warnings {
-                assert_eq!(warning.kind.label(), "redirect");
-                assert!(warning.text.starts_with(&format!("redirect {status} ")), "{warning:?}");
-                assert!(!warning.text.contains("SECRET"), "{warning:?}");
+            assert_eq!(result.is_ok(), is_sent, "{} {status}", sample.name);
+            if let Err(error) = result {
+                assert!(!error.retry() && !report(&error).contains("SECRET"), "{error:?}");
             }
         }
     }
-}
-
-#[tokio::test]
-async fn a_failure_after_a_redirect_names_the_redirect() {
-    let server = Server::start([Reply::redirect(301, "/new"), Reply::text(405, "")]);
-    let notifier = server.notifier("webhook_configs: [{url: URL}]");
-
-    let error = report(&send(&notifier, &firing()).await.unwrap_err());
-    assert!(error.starts_with("redirect 301 ") && error.ends_with("code 405"), "{error}");
 }
