@@ -196,6 +196,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::HEARTBEAT => "heartbeat".into(),
         kind::RELOAD => "reload".into(),
         kind::HORIZON => "horizon".into(),
+        kind::CARDS => "cards".into(),
         other => other.to_string().into(),
     }
 }

@@ -1,7 +1,7 @@
 //! Notifications: one [`Notifier`] per configured integration, one file per kind of receiver.
 //!
 //! The engine builds the notifiers of a configuration with [`Notifier::build`], and makes each attempt with [`Notifier::send`]. Nothing here
-//! knows routes, retries, the notification log or peers.
+//! knows routes, retries or the notification log.
 
 mod destination;
 pub(crate) mod receiver;

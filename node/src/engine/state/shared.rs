@@ -73,6 +73,7 @@ impl Shared {
         stop: CancellationToken,
     ) -> Self {
         let clock = Arc::clone(&active.parts().clock);
+        active.parts().card_counts.attach(&cluster);
         tables.alerts.set_limit(options.alerts_per_alertname_limit);
 
         let teams = loaded_teams(&options, &active);

@@ -1,84 +1,119 @@
-//! Counts the cards that a node sends to Teams workflows, which accept more cards than they post.
+//! Counts the cards that the cluster sends to each Teams workflow. A workflow accepts every card,
+//! but posts only some.
+//!
+//! The times of a workflow's last cards are one replicated record, which a node changes under a
+//! claim. The count therefore holds for all nodes together, and across restarts.
 //!
 //! Source: learn.microsoft.com/connectors/teams, "Throttling Limits".
 
-use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use tokio::time::Instant;
-use url::Url;
-use xxhash_rust::xxh3::xxh3_64;
+use bytes::Bytes;
+use jiff::Timestamp;
+use prost::Message;
+use tocsin_cluster::{Claim, ClaimRequest, Cluster, Draft, Durability, Release, kind};
+use tokio::sync::Mutex;
 
 const CARDS_MAX: usize = 25;
-const PERIOD: Duration = Duration::from_secs(300);
-const WARN_EVERY: Duration = Duration::from_secs(3600);
-/// Further workflows are not counted.
-const WORKFLOWS_MAX: usize = 4096;
+/// Resolutions and repeats leave this many cards for new alerts.
+const CARDS_RESERVED: usize = 5;
+/// Five minutes, and the time that a card may take to arrive.
+const PERIOD_MS: i64 = 305_000;
+/// A node waits this long for a peer's claim, and then changes the record anyway.
+const CLAIM_WAIT_MAX: Duration = Duration::from_secs(3);
+const CLAIM_PAUSE: Duration = Duration::from_millis(10);
 
-/// By a hash of the workflow's URL. All receivers of a node share the counts, also over a reload.
-#[derive(Debug, Default)]
-pub struct CardCounts(Mutex<HashMap<u64, Workflow>>);
+/// The stored form of a workflow's cards.
+#[derive(Message)]
+struct CardsBody {
+    #[prost(int64, repeated, tag = "1")]
+    sent_at_ms: Vec<i64>,
+}
 
+/// All receivers of a node share the counts, also over a reload. Nothing is counted before the node
+/// has its cluster.
 #[derive(Debug, Default)]
-struct Workflow {
-    /// The times of the last cards, the oldest first.
-    cards: VecDeque<Instant>,
-    warned_at: Option<Instant>,
+pub struct CardCounts {
+    cluster: OnceLock<Weak<Cluster>>,
+    /// Held while this node changes a record.
+    turn: Mutex<()>,
 }
 
 impl CardCounts {
-    /// Counts a card, and returns whether a warning is due.
-    pub(crate) fn add(&self, url: &Url, now: Instant) -> bool {
-        let key = xxh3_64(url.as_str().as_bytes());
-        let mut workflows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn attach(&self, cluster: &Arc<Cluster>) {
+        self.cluster.get_or_init(|| Arc::downgrade(cluster));
+    }
 
-        if !workflows.contains_key(&key) {
-            workflows.retain(|_, one| one.cards.back().is_some_and(|at| now < *at + WARN_EVERY));
-            if workflows.len() >= WORKFLOWS_MAX {
+    /// Counts a card that is about to be sent, unless the workflow would drop it.
+    pub(crate) async fn take(&self, workflow: &str, is_news: bool, now: Timestamp) -> bool {
+        let max = if is_news { CARDS_MAX } else { CARDS_MAX - CARDS_RESERVED };
+
+        self.change(workflow, now, |cards| {
+            cards.push(now.as_millisecond());
+            cards.len() <= max
+        })
+        .await
+    }
+
+    /// Forgets a card that the workflow has not accepted. `taken_at` is the time of [`Self::take`].
+    pub(crate) async fn give_back(&self, workflow: &str, taken_at: Timestamp) {
+        self.change(workflow, taken_at, |cards| {
+            let index = cards.iter().position(|at| *at == taken_at.as_millisecond());
+            index.map(|index| cards.remove(index)).is_some()
+        })
+        .await;
+    }
+
+    /// Stores the cards as `edit` leaves them, if it returns true. Returns the same.
+    async fn change(
+        &self,
+        workflow: &str,
+        now: Timestamp,
+        edit: impl Fn(&mut Vec<i64>) -> bool,
+    ) -> bool {
+        let Some(cluster) = self.cluster.get().and_then(Weak::upgrade) else { return true };
+        let key = Bytes::copy_from_slice(workflow.as_bytes());
+        let now_ms = now.as_millisecond();
+
+        let _turn = self.turn.lock().await;
+        let give_up_at = tokio::time::Instant::now() + CLAIM_WAIT_MAX;
+        loop {
+            let stored = cluster.read(kind::CARDS, &key);
+            let known = stored.as_ref().map(|record| record.stamp);
+            let body = stored.and_then(|record| CardsBody::decode(record.body).ok());
+            let mut cards = body.unwrap_or_default();
+            cards.sent_at_ms.retain(|at| at.abs_diff(now_ms) < PERIOD_MS.unsigned_abs());
+            if !edit(&mut cards.sent_at_ms) {
                 return false;
             }
+
+            let request = ClaimRequest {
+                kind: kind::CARDS,
+                key: key.clone(),
+                group_key: key.clone(),
+                known,
+                hold: CLAIM_WAIT_MAX,
+            };
+            let grant = match cluster.claim(request).await {
+                Claim::Granted(grant) if grant.begin() => Some(grant),
+                _ if give_up_at <= tokio::time::Instant::now() => None,
+                _ => {
+                    tokio::time::sleep(CLAIM_PAUSE).await;
+                    continue;
+                }
+            };
+
+            let draft = Draft {
+                kind: kind::CARDS,
+                key,
+                rank: 0,
+                expires_at_ms: now_ms + PERIOD_MS,
+                body: cards.encode_to_vec().into(),
+            };
+            cluster.write(Durability::Log, |writer| writer.put(draft)).await;
+            grant.into_iter().for_each(|grant| grant.release(Release::Ok));
+            return true;
         }
-        workflows.entry(key).or_default().add(now)
-    }
-}
-
-impl Workflow {
-    fn add(&mut self, now: Instant) -> bool {
-        self.cards.push_back(now);
-        if self.cards.len() <= CARDS_MAX {
-            return false;
-        }
-
-        let is_flood = self.cards.pop_front().is_some_and(|oldest| now < oldest + PERIOD);
-        let is_due = is_flood && self.warned_at.is_none_or(|at| now >= at + WARN_EVERY);
-        if is_due {
-            self.warned_at = Some(now);
-        }
-        is_due
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The numbers of the cards that cause a warning, of 800 that go in turn to some workflows.
-    fn warned(workflows: u64, gap_seconds: u64) -> Vec<u64> {
-        let counts = CardCounts::default();
-        let start = Instant::now();
-
-        let warns = |number: &u64| {
-            let url = format!("https://flows.example/{}", number % workflows).parse().unwrap();
-            counts.add(&url, start + Duration::from_secs(number * gap_seconds))
-        };
-        (1..=800).filter(warns).collect()
-    }
-
-    #[test]
-    fn more_than_25_cards_in_five_minutes_to_one_url_warn_hourly() {
-        assert_eq!(warned(1, 10), [26, 386, 746]);
-        assert_eq!(warned(1, 12), [0; 0]);
-        assert_eq!(warned(2, 10), [0; 0]);
     }
 }

@@ -1,11 +1,13 @@
 //! What both kinds of card for Microsoft Teams share: their size, and the answers of connectors and workflows.
 
+use std::time::Duration;
+
 use http::Method;
 use serde::Serialize;
-use tokio::time::Instant;
+use tocsin_core::nflog::Reason;
 use url::Url;
 
-use super::call::Call;
+use super::call::{Call, hash};
 use super::json;
 use crate::client::{Answer, Client, Request};
 use crate::config_reader::http::Source;
@@ -17,6 +19,9 @@ use crate::notify::{FailureReason, SendError, Sent};
 pub(crate) const TEXTS_MAX: TextLimit =
     TextLimit { max: 26_000, width: |c| json_bytes(c).max(2 * c.len_utf16()) };
 pub(crate) const TITLE_MAX: TextLimit = TextLimit { max: 2000, ..TEXTS_MAX };
+
+/// A full workflow is asked again this soon, because a new alert may take a reserved card.
+const CARD_WAIT: Duration = Duration::from_secs(4);
 
 pub(crate) fn is_connector(url: &Url) -> bool {
     url.host_str()
@@ -36,7 +41,12 @@ pub(crate) async fn post(
     call.check_wait(client, &url)?;
     let is_connector = is_connector(&url);
     let request = Request::json(Method::POST, url.clone(), json::body(&card)?);
-    let answer = call.send(client, request).await?;
+    let answer = if url.path().contains("/workflows/") && !call.only_builds() {
+        Box::pin(send_to_workflow(call, client, request)).await?
+    } else {
+        call.send(client, request).await?
+    };
+
     answer.check()?;
     let text = answer.text();
     let inner = text
@@ -52,15 +62,30 @@ pub(crate) async fn post(
         let what = format!("error response from Teams: {text}");
         return Err(SendError::refused(what, FailureReason::ClientError));
     }
-
-    if !is_connector && call.parts.card_counts.add(&url, Instant::now()) {
-        call.warn(
-            "webhook_url",
-            "sent more than 25 cards in five minutes to a Teams workflow, which may delay or drop \
-             the excess; group by fewer labels, or let the workflow post as a user",
-        );
-    }
     Ok(Sent::default())
+}
+
+/// Sends a card if the workflow would post it.
+async fn send_to_workflow(
+    call: &Call<'_>,
+    client: &Client,
+    request: Request,
+) -> Result<Answer, SendError> {
+    let cards = &call.parts.card_counts;
+    let workflow = hash(request.url.as_str());
+    let is_news =
+        [Reason::First, Reason::NewAlerts].map(Reason::as_str).contains(&call.batch.reason);
+
+    call.commit()?;
+    if !cards.take(&workflow, is_news, call.now).await {
+        return Err(SendError::Waiting(CARD_WAIT));
+    }
+
+    let result = call.send(client, request).await;
+    if !result.as_ref().map_or_else(SendError::is_uncertain, Answer::success) {
+        cards.give_back(&workflow, call.now).await;
+    }
+    result
 }
 
 #[cfg(test)]
