@@ -251,21 +251,6 @@ fn null_as_a_receiver_needs_quotes() {
 }
 
 #[test]
-fn cc_and_bcc_headers_add_no_recipients() {
-    for (to, header, expected) in [
-        ("ab@x.org", "CC: b@x.org", &["add the Cc addresses"][..]),
-        ("a@x.org", "bcc: 'a@x.org, b@x.org'", &["move the Bcc addresses"]),
-        ("a@x.org", "Cc: '{{ .CommonLabels.owner }}'", &["add the Cc addresses"]),
-        ("{{ .CommonLabels.owner }}", "Cc: b@x.org", &["add the Cc addresses"]),
-        ("{{ .CommonLabels.owner }}, b@x.org", "Cc: b@x.org", &[]),
-        ("a@x.org, b@x.org", "Cc: Bea <B@x.org>", &[]),
-        ("a@x.org", "Cc: '', Reply-To: b@x.org", &[]),
-    ] {
-        check(&mail(&format!("to: '{to}', headers: {{{header}}}")), expected);
-    }
-}
-
-#[test]
 fn a_route_that_an_extra_dash_has_split() {
     check(&routes("{matchers: [a=b]}, {receiver: 'null'}"), &["previous route has only matchers"]);
     check(&routes("{matchers: [a=b], receiver: r}, {receiver: 'null'}"), &[]);

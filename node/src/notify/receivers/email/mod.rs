@@ -2,14 +2,13 @@
 
 mod accounts;
 mod address;
-mod copies;
 mod dialogue;
 mod limits;
 mod mail;
 mod postponed;
 mod smtp;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use tracing::warn;
@@ -25,7 +24,7 @@ use crate::config_reader::Block;
 use crate::config_reader::global::{self, Global, Smtp};
 use crate::config_reader::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::message::Templates;
-use crate::message::cut::TextLimit;
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
@@ -96,7 +95,6 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let auth_secret = secret(block, "auth_secret", "auth_secret_file", &smtp.auth_secret);
     let auth_identity = block.text_or_outer("auth_identity", &smtp.auth_identity);
     let headers = headers(block);
-    copies::warn_of_unreached(block, &to);
     show_headers(block, &headers, &to, &from);
     let (html, text) = bodies(block);
     let require_tls = block.choice("require_tls", Some(smtp.require_tls)).unwrap_or(true);
@@ -307,6 +305,22 @@ fn addresses(call: &Call<'_>, key: &str, text: &str) -> Result<Vec<Address>, Sen
     })
 }
 
+/// The addresses in `Cc` and `Bcc` that are not in `to`, each once.
+fn copies(call: &Call<'_>, headers: &BTreeMap<String, String>, to: &[Address]) -> Vec<Address> {
+    let key = |address: &Address| address.to_string().to_lowercase();
+    let mut known = HashSet::<_>::from_iter(to.iter().map(key));
+    let mut copies = Vec::new();
+
+    for name in ["Cc", "Bcc"] {
+        let Some(text) = headers.get(name).filter(|text| !is_blank(text)) else { continue };
+        match address::addresses(text) {
+            Ok(all) => copies.extend(all.into_iter().filter(|one| known.insert(key(one)))),
+            Err(_) => call.warn(name, "the header is no list of addresses, so it gets no copy"),
+        }
+    }
+    copies
+}
+
 /// The template of the plain text part, if the mail has one.
 fn text_template<'a>(config: &'a Config, parts: &NotifierEnv) -> Option<&'a str> {
     match (config.text.as_str(), config.html.as_str()) {
@@ -366,10 +380,11 @@ impl Notify for Sender {
         for (address, reply) in &delivery.postponed {
             warn!(%group_key, %address, reply, "the mail server deferred a recipient, will retry");
         }
-        let missed = delivery.log_refused(&group_key);
-        let letter = Letter { to: delivery.waiting(), ..letter };
+        let copies = letter.copies;
+        let missed = delivery.log_refused(&group_key, &copies);
+        let letter = Letter { to: delivery.waiting(), copies: Vec::new(), ..letter };
         let postponed = (!letter.to.is_empty())
-            .then(|| Box::new(PostponedMail { sender: self.clone(), letter, group_key }));
+            .then(|| Box::new(PostponedMail { sender: self.clone(), letter, copies, group_key }));
         Ok(Sent { missed, postponed, ..Sent::default() })
     }
 }
@@ -444,6 +459,8 @@ impl Sender {
             };
             headers.extend(value.map(|value| (name.clone(), value)));
         }
+        let copies = copies(call, &headers, &to);
+        headers.remove("Bcc");
         headers.entry("From".to_owned()).or_insert(from_text);
         headers.entry("To".to_owned()).or_insert(to_text);
         if !headers.contains_key("Subject") {
@@ -476,7 +493,7 @@ impl Sender {
             let text = with_footer(&format!("{start}…{}", call.note(SHORT_TEXT_MAX)));
             mail::write(&headers, &now, Some(&text), None)
         });
-        Ok(Letter { from, to, bytes, short })
+        Ok(Letter { from, to, copies, bytes, short })
     }
 }
 
@@ -527,7 +544,7 @@ pub(super) mod tests {
             (mail["from"].as_str(), mail["to"][0].as_str()),
             (Some("am@example.org"), Some("ops@example.org"))
         );
-        assert_eq!(mail["options"], serde_json::json!(["BODY=8BITMIME", "SMTPUTF8"]));
+        assert_eq!(mail["options"], serde_json::json!(["BODY=8BITMIME"]));
         assert_eq!(mail["hello"], "localhost");
         let text = text(&mail);
         assert!(

@@ -1,5 +1,5 @@
-//! Mails that some recipients have got while others were refused temporarily, as by greylisting. The notification is logged as
-//! sent, so these wait outside of any flush, in memory.
+//! Mails that some recipients have got while others were refused temporarily, as by greylisting.
+//! The notification is logged as sent, so these mails wait outside of any flush, in memory.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use tracing::{error, info, warn};
 
 use super::Sender;
+use super::address::Address;
 use super::smtp::Letter;
 use crate::client::scrub;
 use crate::notify::{Context, report};
@@ -25,19 +26,29 @@ static SLOTS: Semaphore = Semaphore::const_new(1024);
 pub struct PostponedMail {
     pub(super) sender: Sender,
     pub(super) letter: Letter,
+    /// The addresses that get only a copy.
+    pub(super) copies: Vec<Address>,
     pub(super) group_key: String,
 }
 
 impl PostponedMail {
-    /// Tries until each recipient has the mail or is given up. Returns whether all have it.
+    /// Whether a recipient of `to` waits.
+    #[must_use]
+    pub fn is_more_than_copy(&self) -> bool {
+        self.letter.to.iter().any(|address| !self.copies.contains(address))
+    }
+
+    /// Tries until each recipient has the mail or is given up. Returns whether all of `to` have it.
     pub async fn deliver(mut self) -> bool {
         let slots = u32::try_from(self.letter.bytes.len().div_ceil(SLOT_BYTES)).unwrap_or(u32::MAX);
-        let Ok(_room) = SLOTS.try_acquire_many(slots) else { return false };
-        tokio::time::timeout(GIVE_UP_AFTER, scrub::scope(self.retry())).await.unwrap_or(false)
+        let Ok(_room) = SLOTS.try_acquire_many(slots) else { return !self.is_more_than_copy() };
+
+        let result = tokio::time::timeout(GIVE_UP_AFTER, scrub::scope(self.retry())).await;
+        result.unwrap_or_else(|_| !self.is_more_than_copy())
     }
 
     async fn retry(&mut self) -> bool {
-        let Self { sender, letter, group_key } = self;
+        let Self { sender, letter, copies, group_key } = self;
         let (mut wait, mut has_missed) = (WAIT_FIRST, false);
         while !letter.to.is_empty() {
             tokio::time::sleep(wait).await;
@@ -47,7 +58,7 @@ impl PostponedMail {
                     if delivery.delivered {
                         info!(%group_key, "mail sent to deferred recipients");
                     }
-                    has_missed |= delivery.log_refused(group_key);
+                    has_missed |= delivery.log_refused(group_key, copies);
                     letter.to = delivery.waiting();
                 }
                 Err(error) => {

@@ -74,6 +74,9 @@ pub(super) struct MailServer<'a> {
 pub(super) struct Letter {
     pub(super) from: Address,
     pub(super) to: Vec<Address>,
+    /// Further recipients, who get the mail only together with one of `to`. A retry of a mail that
+    /// has reached none of `to` then repeats nothing.
+    pub(super) copies: Vec<Address>,
     pub(super) bytes: Vec<u8>,
     /// Takes the place of a large mail where the server announces that it would refuse that.
     pub(super) short: Option<Vec<u8>>,
@@ -98,8 +101,9 @@ impl MailDelivery {
         self.postponed.iter().map(|(address, _)| address.clone()).collect()
     }
 
-    /// Logs the recipients who were refused for good, and returns whether there are any.
-    pub(super) fn log_refused(&self, group_key: &str) -> bool {
+    /// Logs the recipients who were refused for good. Returns whether one of them was to get more
+    /// than a copy.
+    pub(super) fn log_refused(&self, group_key: &str, copies: &[Address]) -> bool {
         for (address, reply) in &self.refused {
             error!(
                 %group_key,
@@ -109,7 +113,7 @@ impl MailDelivery {
                  check the address"
             );
         }
-        !self.refused.is_empty()
+        self.refused.iter().any(|(address, _)| !copies.contains(address))
     }
 }
 
@@ -163,7 +167,7 @@ impl MailServer<'_> {
             );
         }
         let mail = short.unwrap_or(&letter.bytes);
-        let sent = self.converse(&mut dialogue, &letter.from, &letter.to, mail).await;
+        let sent = self.converse(&mut dialogue, letter, mail).await;
         let sent = sent.map_err(|error| {
             let is_login_refused = refusal(&error).is_some_and(SmtpReply::is_login_refused);
             error.of_credentials_if(is_login_refused)
@@ -237,8 +241,7 @@ impl MailServer<'_> {
     async fn converse(
         &self,
         dialogue: &mut Dialogue,
-        from: &Address,
-        to: &[Address],
+        Letter { from, to, copies, .. }: &Letter,
         mail: &[u8],
     ) -> Result<MailDelivery, SendError> {
         if let Some(login) = &self.login {
@@ -248,14 +251,15 @@ impl MailServer<'_> {
             })?;
         }
 
-        let mut delivery = self.transaction(dialogue, from, to, mail).await.map_err(|error| {
+        let first = self.transaction(dialogue, from, (to, copies), mail).await;
+        let mut delivery = first.map_err(|error| {
             let is_rejected = refusal(&error).is_some_and(SmtpReply::is_rejection);
             error.risking_account_if(is_rejected)
         })?;
 
         let mut goes_on = delivery.delivered;
         while goes_on && !delivery.postponed.is_empty() {
-            match self.transaction(dialogue, from, &delivery.waiting(), mail).await {
+            match self.transaction(dialogue, from, (&delivery.waiting(), &[]), mail).await {
                 Ok(next) => {
                     goes_on = next.delivered;
                     delivery.refused.extend(next.refused);
@@ -279,21 +283,22 @@ impl MailServer<'_> {
         &self,
         dialogue: &mut Dialogue,
         from: &Address,
-        to: &[Address],
+        (to, copies): (&[Address], &[Address]),
         mail: &[u8],
     ) -> Result<MailDelivery, SendError> {
-        let from = envelope_address(dialogue, from)
-            .ok_or_else(|| failure(&format!("send MAIL command: {from}: {NEEDS_SMTPUTF8}")))?;
-        let mut command = format!("MAIL FROM:<{from}>");
-        for (offer, option) in [("8BITMIME", " BODY=8BITMIME"), ("SMTPUTF8", " SMTPUTF8")] {
-            if dialogue.offer(offer).is_some() {
-                command.push_str(option);
-            }
-        }
-        ask(dialogue, "send MAIL command", &command, 250).await?;
+        // Some relays bounce a mail that requests SMTPUTF8, so only a mail that needs it does.
+        let mut envelope = to.iter().chain(copies).chain([from]);
+        let needs_utf8 = !mail.is_ascii() || envelope.any(|one| one.to_ascii().is_none());
+        let is_utf8 = needs_utf8 && dialogue.offer("SMTPUTF8").is_some();
 
-        let mut delivery = add_recipients(dialogue, to).await?;
-        if delivery.refused.len() + delivery.postponed.len() == to.len() {
+        let from = envelope_address(from, is_utf8)
+            .ok_or_else(|| failure(&format!("send MAIL command: {from}: {NEEDS_SMTPUTF8}")))?;
+        let body = if dialogue.offer("8BITMIME").is_some() { " BODY=8BITMIME" } else { "" };
+        let utf8 = if is_utf8 { " SMTPUTF8" } else { "" };
+        ask(dialogue, "send MAIL command", &format!("MAIL FROM:<{from}>{body}{utf8}"), 250).await?;
+
+        let mut delivery = MailDelivery::default();
+        if !add_recipients(dialogue, (to, copies), is_utf8, &mut delivery).await? {
             return Ok(delivery);
         }
         ask(dialogue, "send DATA command", "DATA", 354).await?;
@@ -343,17 +348,23 @@ pub(super) fn is_private(security: Security, host: &str) -> bool {
     security != Security::None || ["localhost", "127.0.0.1", "::1"].contains(&host)
 }
 
-/// Names the recipients of a mail, and returns those that the server has not accepted.
+/// Names the recipients of a mail, and notes in `delivery` those that the server has not accepted.
+/// Returns whether the server has accepted any.
 async fn add_recipients(
     dialogue: &mut Dialogue,
-    to: &[Address],
-) -> Result<MailDelivery, SendError> {
+    (to, copies): (&[Address], &[Address]),
+    is_utf8: bool,
+    delivery: &mut MailDelivery,
+) -> Result<bool, SendError> {
     let what = "send RCPT command";
-    let mut delivery = MailDelivery::default();
+    let all = [to, copies].concat();
     let mut has_accepted = false;
 
-    for (index, address) in to.iter().enumerate() {
-        let Some(recipient) = envelope_address(dialogue, address) else {
+    for (index, address) in all.iter().enumerate() {
+        if index == to.len() && !has_accepted {
+            break;
+        }
+        let Some(recipient) = envelope_address(address, is_utf8) else {
             delivery.refused.push((address.clone(), NEEDS_SMTPUTF8.to_owned()));
             continue;
         };
@@ -369,7 +380,7 @@ async fn add_recipients(
                 return Err(SendError::network(what, DialogueError::Refused(reply)));
             }
             _ if has_accepted && reply.is_recipient_limit() => {
-                delivery.postponed.extend(to[index..].iter().map(with_reply));
+                delivery.postponed.extend(all[index..].iter().map(with_reply));
                 break;
             }
             // May mean "too many recipients" (RFC 5321, section 4.5.3.1.10); the next mail tells.
@@ -378,12 +389,12 @@ async fn add_recipients(
             _ => delivery.refused.push(with_reply(address)),
         }
     }
-    Ok(delivery)
+    Ok(has_accepted)
 }
 
 /// The address in a form that the server takes, if there is one. Source: RFC 6531, section 3.2.
-fn envelope_address(dialogue: &Dialogue, address: &Address) -> Option<Address> {
-    if dialogue.offer("SMTPUTF8").is_some() { Some(address.clone()) } else { address.to_ascii() }
+fn envelope_address(address: &Address, is_utf8: bool) -> Option<Address> {
+    if is_utf8 { Some(address.clone()) } else { address.to_ascii() }
 }
 
 /// The reply that has caused an error.
@@ -418,7 +429,9 @@ pub(crate) async fn converse_with(wire: Wire) -> Result<MailDelivery, SendError>
     };
     let mut to = address::addresses("a@example.org, b@example.org, c@example.org")?;
     let from = to.remove(0);
-    server.converse(&mut dialogue, &from, &to, b"Subject: x\r\n\r\nx\r\n").await
+    let bytes = b"Subject: x\r\n\r\nx\r\n".to_vec();
+    let letter = Letter { from, to, copies: Vec::new(), bytes, short: None };
+    server.converse(&mut dialogue, &letter, &letter.bytes).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
