@@ -9,6 +9,7 @@ mod attempt;
 mod catch_up;
 mod confirmation;
 mod correction;
+mod deferral;
 mod due;
 mod fallback;
 mod flush;
@@ -22,6 +23,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+pub use deferral::DEFERRED_BY;
 pub use fallback::{PendingAlert, Streak, slow_request_limit};
 pub use flush::{DropCause, Dropped};
 pub use moment::Moment;

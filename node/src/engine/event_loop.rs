@@ -222,6 +222,7 @@ impl Engine {
         self.shared.note_first_start();
         self.shared.tables.ledgers.take_changed();
         self.shared.import_log();
+        self.shared.owe_deferred_mails();
         if let Some(since) = self.shared.unflushed_since() {
             self.shared.owe_missed(since);
         }

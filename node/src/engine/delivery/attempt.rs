@@ -23,6 +23,7 @@ use crate::client::{FailureReason, SendError, report};
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
 use crate::engine::state::event_data;
+use crate::engine::state::ledgers::LedgerView;
 use crate::engine::state::losses::LossKind;
 use crate::events::{self, EventData, NotifiedAlert};
 use crate::message::{Alert, Kv, Situation};
@@ -503,13 +504,23 @@ impl AttemptTask {
         let Some(mail) = postponed else { return };
         let metrics = metrics();
         let owner = Arc::clone(shared);
-        let receiver = receiver.clone();
-        let name = name.clone();
+        let route = Arc::clone(&self.flush.route);
+        let group_key = Arc::clone(&self.flush.batch.key);
+        let integration = self.integration().clone();
         shared.tasks.spawn(async move {
-            let has_arrived = owner.stop.run_until_cancelled(Box::pin(mail.deliver())).await;
-            if has_arrived == Some(false) && !missed {
-                owner.note_loss(LossKind::Recipient, &receiver, &name);
+            let is_noted = mail.is_more_than_copy();
+            let delivery = owner.stop.run_until_cancelled(Box::pin(mail.deliver()));
+            let Some(has_arrived) = delivery.await else { return };
+
+            if !has_arrived && !missed {
+                owner.note_loss(LossKind::Recipient, &integration.receiver, &integration.name);
                 metrics.failure(FailureReason::Other);
+            }
+            if is_noted {
+                let active = owner.active.load_full();
+                let mut view = LedgerView::read(&owner.tables, &active, &group_key, &integration);
+                view.ledger.end_deferral();
+                view.save(&owner, &route);
             }
         });
     }

@@ -9,8 +9,10 @@ use jiff::Timestamp;
 use tocsin_cluster::Durability;
 use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, PendingAlert, Streak, Unconfirmed};
-use tocsin_core::nflog::{Entry, Reason};
+use tocsin_core::ledger::{
+    Confirmed, DEFERRED_BY, Failure, Ledger, Moment, PendingAlert, Streak, Unconfirmed,
+};
+use tocsin_core::nflog::{DataValue, Entry, Reason};
 use tocsin_core::notification::Content;
 use tocsin_core::time;
 use tracing::warn;
@@ -150,7 +152,10 @@ impl AttemptTask {
 
         let history = self.history_entry(&attempt, Outcome::Sent, notes.join("; "));
         let RecordedAttempt { content, group, data, at, moment, is_overdue, .. } = attempt;
-        let data = sent.receiver_data.take().unwrap_or(data);
+        let mut data = sent.receiver_data.take().unwrap_or(data);
+        if sent.postponed.as_ref().is_some_and(|mail| mail.is_more_than_copy()) {
+            data.insert(DEFERRED_BY.to_owned(), DataValue::Text(shared.cluster.name().to_owned()));
+        }
         let _span = span
             .inner("notify.SetNotifiesStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)

@@ -1,5 +1,6 @@
 //! Finds an integration's ledger, wherever earlier configurations have left its state.
 
+mod deferred;
 mod export;
 mod import;
 mod missed;
