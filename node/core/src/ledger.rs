@@ -56,7 +56,7 @@ pub struct Ledger {
     pub streak: Option<Streak>,
     /// Of a fallback: when and why it last took over.
     pub fallback_cause: Option<(Moment, String)>,
-    /// Of a fallback: since when its incident key ends with that text, to differ from another one.
+    /// Since when the incident key ends with that text, to differ from that of another route.
     pub key_suffix: Option<(Moment, String)>,
 }
 

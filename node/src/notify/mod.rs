@@ -267,6 +267,8 @@ pub struct Context {
     pub group_labels: Arc<Labels>,
     /// Labels of the route, rendered.
     pub route_labels: Kv,
+    /// Follows the group's key in the key of its incident, where two routes would share that key.
+    pub(crate) incident_suffix: Box<str>,
     /// For a fallback: the group whose alerts a link acknowledges.
     original_group: Option<u64>,
     /// Of the last attempt; see `Call::check_wait`.

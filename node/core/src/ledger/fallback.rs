@@ -140,15 +140,15 @@ impl Ledger {
         self.rows.keys().any(|hash| self.is_open(*hash))
     }
 
-    /// What a fallback appends to its incident key.
+    /// What the integration appends to its incident key.
     #[must_use]
     pub fn key_suffix(&self) -> &str {
         self.key_suffix.as_ref().map_or("", |(_, suffix)| suffix)
     }
 
-    /// Gives the next incident of a fallback its key. An open incident keeps the one it has.
+    /// Gives the next incident its key. An open incident keeps the one it has.
     pub fn choose_key_suffix(&mut self, suffix: &str, moment: Moment) {
-        if !self.may_have_incident() && self.key_suffix() != suffix {
+        if self.key_suffix() != suffix && !self.may_have_incident() {
             self.key_suffix = Some((moment, suffix.to_owned()));
         }
     }

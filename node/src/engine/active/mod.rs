@@ -1,5 +1,6 @@
 //! The configuration in effect, with the integrations that were built from it.
 
+mod aliases;
 mod fallback;
 mod flag_mistakes;
 pub(super) mod integration;
@@ -40,6 +41,7 @@ pub(crate) struct ActiveConfig {
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
     /// Sibling routes with equal matchers have the same key.
     receivers_by_route_key: HashMap<Box<str>, Vec<Box<str>>>,
+    alias_suffixes: aliases::AliasSuffixes,
     parts: NotifierEnv,
     /// The exporter of spans, if tracing is configured.
     spans: Option<Arc<Sink>>,
@@ -99,6 +101,7 @@ impl ActiveConfig {
                 .push((*route.receiver).into());
         }
         Ok(Self {
+            alias_suffixes: aliases::find(&config, parts.clock.now()),
             receivers_by_route_key,
             largest_group_interval,
             stop,
@@ -156,6 +159,21 @@ impl ActiveConfig {
     /// The integrations of a receiver, followed by those of its fallback.
     pub(in crate::engine) fn integrations(&self, receiver: &str) -> &[ActiveIntegration] {
         self.receivers.get(receiver).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// What sets a new incident of the integration apart from those of other routes with the same
+    /// group keys. Usually empty.
+    pub(in crate::engine) fn alias_suffix(
+        &self,
+        route: &Route,
+        integration: &ActiveIntegration,
+    ) -> &str {
+        if integration.kind != "opsgenie" {
+            return "";
+        }
+
+        let key = ((*route.key).into(), route.receiver.clone(), integration.notifier.index());
+        self.alias_suffixes.get(&key).map_or("", |suffix| suffix)
     }
 
     /// How many integrations a group of this route has.

@@ -445,6 +445,8 @@ impl AttemptTask {
         let mut context = Context::new(Arc::clone(&batch.key), labels, route_labels);
         if self.integration().is_fallback() {
             context = context.into_fallback(&route.receiver, key_suffix);
+        } else {
+            context.incident_suffix = key_suffix.into();
         }
 
         Box::new(Series {

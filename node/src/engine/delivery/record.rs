@@ -97,6 +97,9 @@ impl AttemptTask {
         let moment = shared.next_moment();
         if integration.is_fallback() {
             view.ledger.choose_key_suffix(&key_suffix(&self.flush, integration), moment);
+        } else {
+            view.ledger
+                .choose_key_suffix(self.flush.active.alias_suffix(route, integration), moment);
         }
         let key_suffix = view.ledger.key_suffix().into();
         let confirmed_at = view.ledger.confirmed_at();

@@ -44,8 +44,15 @@ pub struct Config {
     pub http: HttpConfig,
 }
 
+impl Config {
+    /// Whether the two integrations have the same key and the same responders.
+    pub(crate) fn pages_the_same_as(&self, other: &Self) -> bool {
+        self.api_key == other.api_key && self.responders == other.responders
+    }
+}
+
 /// A responder of the alert.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the file")]
 pub struct Responder {
     pub id: String,

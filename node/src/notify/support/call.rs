@@ -331,7 +331,9 @@ impl<'a> Call<'a> {
 
     /// The group's identity for receivers: SHA-256 of its key in hex.
     pub(crate) fn hash(&self) -> String {
-        hash(&self.context.group_key)
+        let Context { group_key, incident_suffix, .. } = self.context;
+
+        hash(&format!("{group_key}{incident_suffix}"))
     }
 }
 

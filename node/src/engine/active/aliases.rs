@@ -1,0 +1,88 @@
+//! Keeps the Opsgenie alerts of routes with equal group keys apart.
+//!
+//! Opsgenie merges equal aliases across an account, so only the first of such routes would page.
+
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use jiff::Timestamp;
+use tocsin_core::mute::out_of_hours;
+use tocsin_core::route::Route;
+use tocsin_core::time;
+
+use crate::config::Config;
+use crate::notify::Settings;
+use crate::notify::receivers::opsgenie;
+
+/// Time intervals are compared at these steps, for eight days.
+const STEP: Duration = Duration::from_secs(15 * 60);
+const STEPS: u32 = 8 * 24 * 4;
+
+/// What an integration appends to its group's key, by route key, receiver and index of integration.
+/// Integrations that keep Alertmanager's alias have no entry.
+pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, usize), Box<str>>;
+
+/// An Opsgenie integration on one route.
+struct Pager<'a> {
+    route: &'a Route,
+    index: usize,
+    settings: &'a opsgenie::Config,
+}
+
+pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
+    let receivers =
+        HashMap::<&str, _>::from_iter(config.receivers.iter().map(|one| (&*one.name, one)));
+    let mut by_route_key = HashMap::<&str, Vec<Pager<'_>>>::new();
+    for (_, route) in config.routes.iter() {
+        for integration in
+            receivers.get(&*route.receiver).into_iter().flat_map(|one| &one.integrations)
+        {
+            if let Settings::Opsgenie(settings) = &integration.config {
+                let pager = Pager { route, index: integration.index, settings };
+                by_route_key.entry(&route.key).or_default().push(pager);
+            }
+        }
+    }
+
+    let mut suffixes = AliasSuffixes::new();
+    for pagers in by_route_key.values().filter(|pagers| pagers.len() > 1) {
+        for pager in pagers {
+            let Pager { route, index, .. } = pager;
+
+            if let Some(receiver) = own_alias(config, pagers, pager, now) {
+                let integration = ((*route.key).into(), route.receiver.clone(), *index);
+                suffixes.entry(integration).or_insert_with(|| format!(":{receiver}").into());
+            }
+        }
+    }
+    suffixes
+}
+
+/// The receiver after which the pager's alias is named, unless the pager keeps the plain alias.
+/// `pagers` are those of all routes with its key, in the order of the routes.
+fn own_alias<'a>(
+    config: &Config,
+    pagers: &'a [Pager<'a>],
+    pager: &Pager<'_>,
+    now: Timestamp,
+) -> Option<&'a str> {
+    // Twin routes share their ledgers, and so their place in the order.
+    let earlier = pagers.iter().take_while(|other| other.route.receiver != pager.route.receiver);
+    let mut rivals = earlier.filter(|other| notify_at_once(config, other.route, pager.route, now));
+    let is_same = |other: &Pager<'_>| other.settings.pages_the_same_as(pager.settings);
+
+    let first = rivals.next().filter(|first| !is_same(first))?;
+    let own = pagers.iter().find(|other| other.route.receiver == pager.route.receiver)?;
+    let namesake = rivals.find(|other| is_same(other)).unwrap_or(own);
+
+    (namesake.route.receiver != first.route.receiver).then_some(&namesake.route.receiver)
+}
+
+/// Whether the time intervals of two routes let both notify at some time.
+fn notify_at_once(config: &Config, one: &Route, other: &Route, now: Timestamp) -> bool {
+    let is_open = |route, at| out_of_hours(route, &config.intervals, at).is_none();
+
+    (0..STEPS)
+        .map(|step| time::add(now, STEP * step))
+        .any(|at| is_open(one, at) && is_open(other, at))
+}
