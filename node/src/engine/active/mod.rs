@@ -36,8 +36,8 @@ pub(crate) struct ActiveConfig {
     pub(in crate::engine) stop: CancellationToken,
     /// Flags whose receivers cannot be used. The node runs without them.
     pub(crate) flag_mistakes: Vec<String>,
-    /// Warnings about what the reload of team files does to the stored alerts.
-    pub(in crate::engine) team_notes: Vec<String>,
+    /// Warnings about what the reload does to the stored alerts and their incidents.
+    pub(in crate::engine) reload_notes: Vec<String>,
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
     /// Sibling routes with equal matchers have the same key.
     receivers_by_route_key: HashMap<Box<str>, Vec<Box<str>>>,
@@ -106,7 +106,7 @@ impl ActiveConfig {
             largest_group_interval,
             stop,
             flag_mistakes,
-            team_notes: Vec::new(),
+            reload_notes: Vec::new(),
             receivers,
             parts,
             spans,
@@ -137,7 +137,7 @@ impl ActiveConfig {
                 }
             }
         }
-        for note in &self.team_notes {
+        for note in &self.reload_notes {
             warn!(component = "configuration", "{note}");
         }
 

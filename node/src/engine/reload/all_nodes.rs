@@ -174,7 +174,7 @@ async fn objections(reloader: &Reloader, deadline: Instant) -> Vec<String> {
 fn good_answer(active: &ActiveConfig, objections: Vec<String>) -> ReloadBody {
     let config = &active.config;
     let problems = config.teams.problems.iter();
-    let of_teams = problems.clone().flat_map(TeamProblem::lines).chain(active.team_notes.clone());
+    let of_teams = problems.clone().flat_map(TeamProblem::lines).chain(active.reload_notes.clone());
     let not_loaded = problems.filter(|problem| problem.effect != Effect::RunsInPart);
     let warnings = of_teams.chain(objections).chain(config.warnings.iter().map(Warning::headline));
 

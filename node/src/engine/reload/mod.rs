@@ -2,6 +2,7 @@
 
 pub(super) mod all_nodes;
 pub(super) mod file_check;
+mod open_incidents;
 pub(super) mod rehearsal;
 mod slow_teams;
 mod team_notes;

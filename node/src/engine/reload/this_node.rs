@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::file_check::FileProblems;
-use super::team_notes;
 use super::watcher::watched_files;
+use super::{open_incidents, team_notes};
 use crate::client::{BuildError, report};
 use crate::config::teams::{Earlier, copies, load_with};
 use crate::config::{self, Config, LOAD_DEADLINE, LOADING};
@@ -289,7 +289,14 @@ async fn load_with_notes(
     if !shared.options.teams.patterns.is_empty() {
         let (shared, config) = (Arc::clone(shared), Arc::clone(&active.config));
         let notes = host::compute(move || team_notes::find(&shared, &config));
-        active.team_notes = notes.await.unwrap_or_default();
+        active.reload_notes = notes.await.unwrap_or_default();
+    }
+
+    let pagers = open_incidents::removed_pagers(&shared.active.load(), &active);
+    if !pagers.is_empty() {
+        let tables = shared.tables.clone();
+        let notes = host::compute(move || open_incidents::warnings(&tables, &pagers));
+        active.reload_notes.extend(notes.await.unwrap_or_default());
     }
     Ok(active)
 }
