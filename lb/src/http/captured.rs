@@ -18,6 +18,8 @@ pub(crate) struct Captured {
     pub proxy: (String, u32),
     /// Backend and server, for a response.
     pub server: Option<(String, String)>,
+    /// Why a response is invalid. A client is told in the response to its request.
+    pub reason: Option<String>,
     pub client: String,
     /// Its first bytes.
     pub bytes: Vec<u8>,
@@ -72,10 +74,11 @@ fn describe(out: &mut String, number: u64, event: &Captured) {
         Some((backend, server)) => (backend.as_str(), server.as_str()),
         None => ("<NONE>", "<NONE>"),
     };
+    let reason = event.reason.as_ref().map_or_else(String::new, |why| format!("  reason: {why}\n"));
     let _ = write!(
         out,
         " \n[{}] {} {name} (#{id}): invalid {}\n  backend {backend}, server {server}, event #{number}, \
-         src {}\n  len {}, shown as received:\n \n",
+         src {}\n{reason}  len {}, shown as received:\n \n",
         date(event.at),
         what.0,
         what.1,

@@ -49,6 +49,9 @@ impl Request<'_> {
             Failure::ClientTimeout => "timed out waiting for the request body",
             Failure::ClientBody => "the request body is malformed",
             Failure::TooLarge => "request body too large",
+            Failure::Junk => {
+                "the server's response is invalid; `show errors` on the admin socket says why"
+            }
             _ => "the server closed the connection without a valid response",
         };
         let keep = keep && self.client.watch.fired().is_none();

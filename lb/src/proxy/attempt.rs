@@ -18,7 +18,7 @@ use super::request::Request;
 use super::upstream::{ServerLease, Upstream};
 use crate::backend::Server;
 use crate::backend::failure::Failure;
-use crate::http::head::{Forward, Framing, Head};
+use crate::http::head::{Forward, Framing, Head, Refusal};
 use crate::http::watch::{Fired, Phase, Watch};
 use crate::http::wire::Wire;
 use crate::state::clock::us;
@@ -154,9 +154,10 @@ impl Request<'_> {
             let some = upstream.wire.has_read();
             plan.progress.is_unanswered.store(uploading.has_succeeded() && !some, Relaxed);
 
-            let failure = header_failure(error.as_ref(), &client.watch, some);
+            let failure = header_failure(error.of_reading(), &client.watch, some);
             if matches!(failure, Failure::Junk | Failure::Cut) {
-                client.capture_answer(self.backend, server, upstream.wire.first_bytes());
+                let reason = error.reason(failure);
+                client.capture_answer(self.backend, server, upstream.wire.first_bytes(), reason);
             }
             failure
         });
@@ -323,25 +324,64 @@ fn framing(answer: &Head, status: u16, is_head: bool, is_11: bool) -> Framing {
     }
 }
 
-/// Reads the final header of an answer, passing on what comes before it. An error of none is an answer that cannot be passed.
+/// Why the header of a response is not passed on.
+enum HeaderError {
+    /// pingora could not read it.
+    Unread(BError),
+    /// Our own checks refuse it, for that reason.
+    Refused(&'static str),
+}
+
+impl HeaderError {
+    fn of_reading(&self) -> Option<&BError> {
+        match self {
+            Self::Unread(error) => Some(error),
+            Self::Refused(_) => None,
+        }
+    }
+
+    /// One short line of printable characters.
+    fn reason(&self, failure: Failure) -> String {
+        const CHARS_MAX: usize = 100;
+
+        let text = match self {
+            _ if failure == Failure::Cut => "the connection ended within the header".to_owned(),
+            Self::Refused(reason) => (*reason).to_owned(),
+            // Where the parser gives a cause, the context quotes the whole header.
+            Self::Unread(error) => match (&error.cause, &error.context) {
+                (Some(cause), _) => cause.to_string(),
+                (None, context) => context.as_ref().map_or("", |text| text.as_str()).to_owned(),
+            },
+        };
+        text.chars().take(CHARS_MAX).flat_map(char::escape_default).collect()
+    }
+}
+
+/// Reads the final header of a response, and passes on what comes before it.
 async fn read_header(
     server: &Wire,
     client: &Wire,
     head: &mut Head,
     is_11: bool,
-) -> Result<Answered, Option<BError>> {
+) -> Result<Answered, HeaderError> {
     let mut session = Box::new(ServerSide::new(Box::new(server.clone())));
     loop {
-        session.read_response().await.map_err(Some)?;
+        session.read_response().await.map_err(HeaderError::Unread)?;
         let status = session.resp_header().map_or(0, |h| h.status.as_u16());
         let raw = session.get_headers_raw_bytes();
-        head.read_response(&raw).map_err(|_| None)?;
+        head.read_response(&raw).map_err(|refusal| {
+            HeaderError::Refused(match refusal {
+                Refusal::Bad(reason) => reason,
+                _ => "too many header fields",
+            })
+        })?;
         match status {
-            101 => return Err(None),
+            101 => return Err(HeaderError::Refused("switching protocols is not supported")),
             100..=199 if is_11 => {
                 let mut out = Vec::new();
                 head.answer(&raw, Framing::Nothing, None, "", &mut out);
-                client.send::<&[u8]>(&out, &[]).await.map_err(|_| None)?;
+                let sent = client.send::<&[u8]>(&out, &[]).await;
+                sent.map_err(|_| HeaderError::Refused("the client took no interim response"))?;
             }
             100..=199 => {}
             _ => return Ok(Answered { status, raw, session }),

@@ -242,18 +242,26 @@ impl Client {
             at: lb.now(),
             proxy: (self.frontend.options.name.clone(), self.frontend.id),
             server: None,
+            reason: None,
             client: format!("{}:{}", self.origin.ip, self.origin.port),
             bytes,
         });
     }
 
     /// Keeps an answer that could not be read, for `show errors`.
-    pub(super) fn capture_answer(&self, backend: &Backend, server: &Server, bytes: Vec<u8>) {
+    pub(super) fn capture_answer(
+        &self,
+        backend: &Backend,
+        server: &Server,
+        bytes: Vec<u8>,
+        reason: String,
+    ) {
         let (lb, name) = (&self.worker.lb, &backend.options.name);
         lb.errors.keep(Captured {
             at: lb.now(),
             proxy: (name.clone(), backend.id),
             server: Some((name.clone(), server.name().to_owned())),
+            reason: Some(reason),
             client: format!("{}:{}", self.origin.ip, self.origin.port),
             bytes,
         });
