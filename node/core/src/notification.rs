@@ -56,16 +56,10 @@ pub enum Status {
 }
 
 impl MemberState {
-    /// Whether it has resolved, even if it is acknowledged.
+    /// Whether it has resolved, or its expiry stands.
     #[must_use]
     pub fn is_resolved(&self) -> bool {
         matches!(self.status, Status::Resolved(_))
-    }
-
-    /// Whether it counts as resolved. An acknowledged alert does not.
-    #[must_use]
-    pub fn has_ended(&self) -> bool {
-        self.is_resolved() && self.mute != Some(MuteCause::Acknowledged)
     }
 
     /// Whether it fires and is not muted.
@@ -87,11 +81,11 @@ impl MemberState {
 /// How far the end of a muted alert can be believed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MuteCause {
-    /// A silence, or the hours of its route.
+    /// A silence, the hours of its route, or the acknowledgement of a resolved alert.
     Silenced,
     /// Another alert: a host that is down ends its other alerts falsely. Outweighs a silence.
     Inhibited,
-    /// Somebody has taken the alert, which counts as firing until that ends: then it is notified anew, or its end.
+    /// Somebody has taken the alert, which has not resolved. When that ends, it is notified anew.
     Acknowledged,
     /// A reload has moved the firing alert to other groups, which notify about it.
     Moved,
@@ -218,6 +212,6 @@ impl Policy {
             Some(MuteCause::Silenced) => self.keeps_incidents,
             Some(MuteCause::Inhibited | MuteCause::Acknowledged | MuteCause::Moved) => false,
         };
-        member.has_ended() && (passes_mute || self.muted_ends_now)
+        member.is_resolved() && (passes_mute || self.muted_ends_now)
     }
 }

@@ -28,6 +28,7 @@ use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;
 use super::write::heartbeats::Heartbeats;
+use super::write::ownership;
 use crate::engine::state::losses::LossKind;
 use crate::events::EventData;
 use crate::options::Options;
@@ -365,7 +366,10 @@ impl Engine {
                 self.deliveries.record_stalls(self.shared.options.notify_fallback_after);
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }
-            LoopEvent::Maintenance => self.shared.sweep(),
+            LoopEvent::Maintenance => {
+                self.shared.sweep();
+                ownership::end_outlived(&self.shared);
+            }
             LoopEvent::Snapshot => self.shared.snapshot().detach(),
         }
     }

@@ -165,7 +165,7 @@ impl Ledger {
         group: &GroupState<'_>,
         policy: &Policy,
     ) -> bool {
-        member.has_ended() && self.still_owes(member, group, policy)
+        member.is_resolved() && self.still_owes(member, group, policy)
     }
 
     /// Whether firing is owed, and is not about to be dropped.
@@ -203,7 +203,7 @@ impl Ledger {
         let members = || group.members.iter();
         policy.keeps_incidents
             && members().all(|member| member.mute.is_some() || !is_resolved(member))
-            && members().any(|member| !member.has_ended() && self.may_be_in_incident(member.hash))
+            && members().any(|member| !member.is_resolved() && self.may_be_in_incident(member.hash))
     }
 
     /// Whether the flush has had its message.

@@ -226,7 +226,7 @@ impl Ledger {
 
             // A peer may see an expiry first, by its clock or because it holds no expiries. That
             // peer would send each new debt at once, as a catch-up and another resolution.
-            let is_over = member.has_ended() || matches!(member.status, Status::Held(_));
+            let is_over = member.is_resolved() || matches!(member.status, Status::Held(_));
             let is_just_resolved = |row: &Row| {
                 !row.is_open()
                     && row.opened > Moment::at(*received_at)

@@ -201,7 +201,7 @@ impl Ledger {
 
             if member.is_active() && !policy.is_fallback {
                 self.owe(member.hash, moment);
-            } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
+            } else if member.is_resolved() || member.mute == Some(MuteCause::Acknowledged) {
                 self.end_episode(member.hash, moment);
             } else if member.mute == Some(MuteCause::Moved) {
                 self.update(member.hash, moment, |row| {
@@ -212,7 +212,7 @@ impl Ledger {
                 });
             }
 
-            if member.has_ended() && !policy.send_resolved {
+            if member.is_resolved() && !policy.send_resolved {
                 self.close(member.hash, moment);
             }
         }
@@ -303,13 +303,13 @@ impl Ledger {
         };
         let unmuted_at = self.withheld_at.map(|at| time::add(at, withheld_step(policy)));
 
-        member.has_ended()
+        member.is_resolved()
             && self.is_open(member.hash)
             && member.ends_at().max(unmuted_at) < Some(time::sub(attempt.at, policy.retention))
     }
 
     fn note_withheld(&mut self, group: &GroupState<'_>, policy: &Policy) {
-        let waits = self.keeps_incident_open(group, policy, MemberState::has_ended);
+        let waits = self.keeps_incident_open(group, policy, MemberState::is_resolved);
         let is_withheld = group.members.iter().any(|member| {
             member.is_resolved() && self.is_open(member.hash) && (waits || !policy.resolves(member))
         });

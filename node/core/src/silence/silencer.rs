@@ -167,6 +167,13 @@ impl Silencer {
         slots.filter_map(|(_, slot)| Some(&self.slots.get(*slot as usize)?.as_ref()?.silence))
     }
 
+    /// All acknowledgements, whatever their state, each after its alert.
+    pub fn all_acknowledgements(&self) -> impl Iterator<Item = (Fingerprint, &Silence)> {
+        self.acknowledged.iter().filter_map(|(alert, slot)| {
+            Some((*alert, &*self.slots.get(*slot as usize)?.as_ref()?.silence))
+        })
+    }
+
     /// As [`Silencer::silenced_by`], for label sets that are not worth caching.
     #[must_use]
     pub fn matching(&self, labels: &dyn Lookup, now: Timestamp) -> Vec<Box<str>> {

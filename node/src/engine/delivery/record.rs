@@ -185,7 +185,8 @@ impl AttemptTask {
         let state = self.flush.state(&group.members);
         let listed = HashSet::<_>::from_iter(&content.resolved);
         let resolved = state.hashes(|member| {
-            listed.contains(&member.hash) || (member.has_ended() && !view.ledger.needs(member.hash))
+            listed.contains(&member.hash)
+                || (member.is_resolved() && !view.ledger.needs(member.hash))
         });
         let entry =
             Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };

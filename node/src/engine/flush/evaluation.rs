@@ -111,8 +111,6 @@ pub(super) struct FlushResult {
     /// The hashes of the group's own members that are unmuted and resolved, and that have ended or
     /// been posted since the previous flush.
     pub(super) fresh_resolutions: Vec<AlertHash>,
-    /// Silences that end with their alerts.
-    pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the timelines of the alerts.
     pub(super) observed: Vec<ObservedMember>,
     /// The time intervals that mute the group.
@@ -131,7 +129,7 @@ pub(super) struct EndedMember {
 impl Evaluation {
     /// Adds an alert that is notified, or left out for that reason.
     fn add(&mut self, member: EndedMember, state: MemberState, suppression: Option<Suppression>) {
-        if state.has_ended() {
+        if state.is_resolved() {
             self.found.ended.push(member);
         }
         self.content.members.push(state);
@@ -192,7 +190,7 @@ impl Flush {
                 ends_at: Some(alert.times().ends_at),
                 hash: state.hash,
             };
-            if moved.contains(&member.alert) && !state.has_ended() {
+            if moved.contains(&member.alert) && !state.is_resolved() {
                 // Other groups notify of it.
                 let mute = state.mute.filter(|mute| *mute != MuteCause::Waiting);
                 state.mute = mute.or(Some(MuteCause::Moved));
@@ -224,15 +222,15 @@ impl Flush {
                 let alert = member.alert;
                 evaluation.found.observed.push(ObservedMember { alert, hash, has_ended, muted_by });
             }
-            if with_texts && (state.has_ended() || state.mute.is_none()) {
-                let text = alert.message(state.has_ended());
+            if with_texts && (state.is_resolved() || state.mute.is_none()) {
+                let text = alert.message(state.is_resolved());
                 let has_expired =
-                    state.has_ended() && EndCause::of(&alert.times()) == EndCause::Expired;
+                    state.is_resolved() && EndCause::of(&alert.times()) == EndCause::Expired;
                 evaluation.content.alerts.push(ListedAlert { hash: state.hash, text, has_expired });
             }
         });
         evaluation.add_expired(members, moved);
-        (evaluation.events, evaluation.found.acknowledgements_over) = (mutes.events, mutes.over);
+        evaluation.events = mutes.events;
         (evaluation.found.at, evaluation.found.closed) = (shared.clock.now(), mutes.closed);
         evaluation
     }

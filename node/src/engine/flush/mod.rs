@@ -24,7 +24,7 @@ use tocsin_core::notification::{GroupState, MemberState, Policy, Urgency};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tokio_util::task::task_tracker::TaskTrackerToken;
-use tracing::{debug, warn};
+use tracing::debug;
 
 pub(super) use drops::report_removed;
 pub(super) use evaluation::GroupContent;
@@ -35,9 +35,6 @@ use super::active::integration::ActiveIntegration;
 use super::metrics::IntegrationMetrics;
 use super::state::Shared;
 use super::state::ledgers::{self, LedgerView};
-use super::write::silence_edits;
-use crate::access::Actor;
-use crate::client::report;
 use crate::trace::{Kind, Span};
 use evaluation::FlushResult;
 
@@ -104,7 +101,6 @@ impl Flush {
         // A peer may have sent its message for this flush already.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
         self.note_timelines(self.integrations(), ledgers, since);
-        self.end_acknowledgements();
         self.keep_needed(ledgers);
         self.return_needed_to_twin(ledgers);
         self.remove_finished(ledgers);
@@ -159,28 +155,6 @@ impl Flush {
 
         self.found = evaluation.found;
         evaluation.content.members
-    }
-
-    /// Ends acknowledgements that have ended with their alerts, so that a new firing period is
-    /// notified.
-    fn end_acknowledgements(&self) {
-        if self.found.acknowledgements_over.is_empty() || !self.is_owner() {
-            return;
-        }
-
-        let shared = Arc::clone(&self.shared);
-        let ids = self.found.acknowledgements_over.clone();
-        let group_key = Arc::clone(&self.batch.key);
-        self.shared.tasks.spawn(async move {
-            if let Err(error) = silence_edits::expire(&shared, &Actor::node(), &ids).await {
-                // The next flush tries again.
-                warn!(
-                    %group_key,
-                    error = %report(&error),
-                    "cannot expire an acknowledgement that no longer applies, will retry"
-                );
-            }
-        });
     }
 
     /// Lets the resolved alerts leave for which a delivery has been the last to wait.

@@ -33,8 +33,6 @@ pub(super) struct Mutes<'a> {
     pub(super) closed: Option<OutOfHours>,
     /// For the event recorder; empty unless it is on.
     pub(super) events: Vec<EventData>,
-    /// Acknowledgements whose alerts have been over for long enough.
-    pub(super) over: Vec<Box<str>>,
 }
 
 /// An alert at that moment.
@@ -65,8 +63,7 @@ impl<'a> Mutes<'a> {
         let notified = || flush.ledgers().iter().flat_map(Ledger::needed).collect();
         let migration = shared.migration_wait(now).map(|wait| (wait.since, notified()));
 
-        let (events, over) = (Vec::new(), Vec::new());
-        Self { flush, now, coverage, escalation, migration, closed, events, over }
+        Self { flush, now, coverage, escalation, migration, closed, events: Vec::new() }
     }
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
@@ -83,13 +80,12 @@ impl<'a> Mutes<'a> {
             let last = silences.into_iter().max_by(order);
             (last.as_ref().map(|_| Suppression::Silence), last.map(MuteSource::Silence))
         };
+        let is_resolved = matches!(status, Status::Resolved(_));
         let mute = match suppression {
-            _ if is_acknowledged => Some(MuteCause::Acknowledged),
+            _ if is_acknowledged && !is_resolved => Some(MuteCause::Acknowledged),
             Some(Suppression::Inhibition) => Some(MuteCause::Inhibited),
             Some(_) => Some(MuteCause::Silenced),
-            None if !matches!(status, Status::Resolved(_)) && self.is_waiting(alert) => {
-                Some(MuteCause::Waiting)
-            }
+            None if !is_resolved && self.is_waiting(alert) => Some(MuteCause::Waiting),
             None => None,
         };
         let state = MemberState { hash: alert.hash_xx(), status, mute };
@@ -115,7 +111,7 @@ impl<'a> Mutes<'a> {
     }
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.
-    fn silences(&mut self, alert: &AlertRef<'_>) -> (Vec<Arc<Silence>>, bool) {
+    fn silences(&self, alert: &AlertRef<'_>) -> (Vec<Arc<Silence>>, bool) {
         let Shared { tables, metrics, .. } = &*self.flush.shared;
         let silences = &tables.silences;
         let find = || silences.silenced_by(alert.fingerprint(), alert, self.now);
@@ -127,9 +123,6 @@ impl<'a> Mutes<'a> {
                 return true;
             }
             let has_ended = firing_period::is_over(&times, &self.coverage, self.now);
-            if has_ended {
-                self.over.push(silence.id.clone());
-            }
             is_acknowledged |= !has_ended;
             !has_ended
         });

@@ -52,7 +52,6 @@ pub(super) struct ObservedMember {
     pub(super) alert: Fingerprint,
     /// By which messages list it.
     pub(super) hash: AlertHash,
-    /// Also true while an acknowledgement holds the resolution back from receivers.
     pub(super) has_ended: bool,
     pub(super) muted_by: Option<MuteSource>,
 }

@@ -105,8 +105,8 @@ pub(in crate::engine) fn notified(
     state: &MemberState,
     is_listed: bool,
 ) -> NotifiedAlert {
-    let mut alert = grouped(alert, state.has_ended());
-    if !state.has_ended() {
+    let mut alert = grouped(alert, state.is_resolved());
+    if !state.is_resolved() {
         alert.details.ends_at = NO_END;
     }
     NotifiedAlert { alert, is_listed, is_muted: state.mute.is_some() }

@@ -214,6 +214,18 @@ impl SilenceTable {
         self.lock().silencer.acknowledgements(alert).cloned().collect()
     }
 
+    /// The ID of each active acknowledgement, after its alert.
+    pub(in crate::engine) fn active_acknowledgements(
+        &self,
+        now: Timestamp,
+    ) -> Vec<(Fingerprint, Box<str>)> {
+        let rows = self.lock();
+        let all = rows.silencer.all_acknowledgements();
+        let active = all.filter(|(_, silence)| silence.state(now) == State::Active);
+
+        active.map(|(alert, silence)| (alert, silence.id.clone())).collect()
+    }
+
     /// How many silences did not compile, of records and of upstream's file.
     pub(in crate::engine) fn uncompiled(&self) -> &[Arc<Counter>; 2] {
         &self.uncompiled

@@ -138,3 +138,30 @@ impl Shared {
         found
     }
 }
+
+/// Ends the acknowledgements of alerts whose firing period is over. Such an alert may have left its
+/// groups, so no flush does this.
+pub(in crate::engine) fn end_outlived(shared: &Arc<Shared>) {
+    let (now, coverage) = (shared.clock.now(), shared.coverage());
+    let mut outlived = shared.tables.silences.active_acknowledgements(now);
+    outlived.retain(|(alert, _)| {
+        let times = shared.tables.alerts.with(*alert, |alert| alert.times());
+
+        times.is_some_and(|times| firing_period::is_over(&times, &coverage, now))
+            && shared.cluster.rank(&alert.0.to_be_bytes()).is_owner()
+    });
+    if outlived.is_empty() || !shared.cluster.is_caught_up() {
+        return;
+    }
+
+    let ids = Vec::from_iter(outlived.into_iter().map(|(_, id)| id));
+    let owner = Arc::clone(shared);
+    shared.tasks.spawn(async move {
+        if let Err(error) = silence_edits::expire(&owner, &Actor::node(), &ids).await {
+            warn!(
+                error = %report(&error),
+                "cannot expire an acknowledgement that no longer applies, will retry"
+            );
+        }
+    });
+}
