@@ -17,7 +17,7 @@ use jiff::Timestamp;
 pub use keys::{ByKey, GroupKeys, KeySet};
 pub use members::{Found, Mark};
 pub use timer::Activity;
-pub(crate) use timer::is_same_tick;
+pub(crate) use timer::{is_same_tick, tick_tolerance};
 
 use crate::label::{Fingerprint, Labels, Lookup};
 use crate::log_key::{self, LogKey};

@@ -11,6 +11,7 @@ mod confirmation;
 mod correction;
 mod deferral;
 mod due;
+mod expiry;
 mod fallback;
 mod flush;
 mod incident;

@@ -12,7 +12,12 @@ const TICKS_DIFFER: Duration = Duration::from_secs(1);
 
 /// Whether two ticks, perhaps of different nodes, stand for the same flush.
 pub(crate) fn is_same_tick(one: Timestamp, other: Timestamp, group_interval: Duration) -> bool {
-    one.duration_since(other).unsigned_abs() < TICKS_DIFFER.min(group_interval / 2)
+    one.duration_since(other).unsigned_abs() < tick_tolerance(group_interval)
+}
+
+/// By how much the ticks of one flush may differ between nodes.
+pub(crate) fn tick_tolerance(group_interval: Duration) -> Duration {
+    TICKS_DIFFER.min(group_interval / 2)
 }
 
 /// What the last flush found in a group.

@@ -64,7 +64,7 @@ impl Ledger {
         let resolved = group.hashes(|member| {
             self.opened_at(member.hash) == self.catch_up_at
                 && self.is_open(member.hash)
-                && (member.is_resolved() || member.mute.is_none())
+                && (member.ends_at().is_some() || member.mute.is_none())
         });
 
         (!resolved.is_empty()).then(|| Content {

@@ -6,9 +6,8 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 
 use super::{Ledger, Moment, Row};
-use crate::firing_period::Gap;
 use crate::label::AlertHash;
-use crate::notification::{GroupState, MemberState, MuteCause, Policy, Status};
+use crate::notification::{GroupState, MemberState, MuteCause, Policy};
 use crate::time;
 
 /// How long a finished row overrides older copies of itself.
@@ -130,43 +129,6 @@ impl Ledger {
         let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
         let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));
         self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at))
-    }
-
-    /// These alerts have expired and fired anew. That is news if a flush was due in between,
-    /// although the flush may have found the alert held, or may never have run.
-    pub fn note_gaps(
-        &mut self,
-        gaps: &[(AlertHash, Gap)],
-        group: &GroupState<'_>,
-        policy: &Policy,
-        moment: Moment,
-    ) {
-        let mut renewed = HashSet::new();
-        for (hash, gap) in gaps {
-            if self.knows(*hash) && self.had_flush_in(*gap, policy.group_interval) {
-                self.mark_stale(*hash, gap.posted_at, moment);
-                renewed.extend((!self.knows(*hash)).then_some(*hash));
-            }
-        }
-
-        let keeps_incident = |member: &MemberState| {
-            member.status == Status::Firing
-                && !renewed.contains(&member.hash)
-                && self.may_be_in_incident(member.hash)
-        };
-        if !renewed.is_empty() && !group.members.iter().any(keeps_incident) {
-            self.outdate_incident();
-        }
-    }
-
-    fn had_flush_in(&self, gap: Gap, group_interval: Duration) -> bool {
-        let next_tick = |tick| time::next_step(tick, group_interval, gap.expired_at);
-        let has_tick = |tick: Timestamp| {
-            (if tick < gap.expired_at { next_tick(tick) } else { tick }) < gap.posted_at
-        };
-
-        time::since(gap.posted_at, gap.expired_at) >= group_interval
-            || self.ticks().max().is_some_and(has_tick)
     }
 
     /// What the receiver was told before `at` is stale, as when an acknowledgement has ended.

@@ -23,8 +23,7 @@ impl Ledger {
             return;
         }
 
-        let listed = self.rows.iter().filter(|(hash, _)| self.may_be_in_incident(**hash));
-        let Some(opened) = listed.map(|(_, row)| row.opened).max() else { return };
+        let Some(opened) = self.incident_opened() else { return };
         let may_be_live = |member: &MemberState| {
             let may_be_unmuted = match member.mute {
                 None | Some(MuteCause::Waiting) => true,
@@ -50,6 +49,37 @@ impl Ledger {
                 self.update(*hash, moment, |row| row.opened = row.opened.max(opened));
             }
         }
+    }
+
+    /// Owes the resolutions of outages that began and ended between two flushes, if the receiver has
+    /// been notified of the group. Each alert comes with the start of its firing period, in which it
+    /// is listed only once.
+    pub fn list_short_outages(
+        &mut self,
+        outages: &[(AlertHash, Timestamp)],
+        group: &GroupState<'_>,
+        policy: &Policy,
+        moment: Moment,
+    ) {
+        // A message without firing alerts closes the incident, which needs all alerts to be known.
+        let knows_group = group.differs_since.is_none() && !group.awaits_resends;
+        if outages.is_empty() || !policy.send_resolved || policy.is_fallback || !knows_group {
+            return;
+        }
+
+        let Some(opened) = self.incident_opened() else { return };
+        for (hash, period_began_at) in outages {
+            if !self.has_seen(*hash, *period_began_at) {
+                self.update(*hash, moment, |row| row.opened = row.opened.max(opened));
+            }
+        }
+    }
+
+    /// The `opened` by which an alert joins the incident, if there is an incident.
+    fn incident_opened(&self) -> Option<Moment> {
+        let listed = self.rows.iter().filter(|(hash, _)| self.may_be_in_incident(**hash));
+
+        listed.map(|(_, row)| row.opened).max()
     }
 
     /// Whether an imported incident has an alert that its source has yet to resend. Any message

@@ -289,7 +289,7 @@ impl AttemptTask {
         permission: &Permission,
         is_large: bool,
     ) -> Result<Sent, SendError> {
-        let expired = attempt.group.expired_fingerprints();
+        let expired = attempt.group.expired_fingerprints(&attempt.content);
         let mut alerts = attempt.group.take_texts(&attempt.content, attempt.at);
         if let Some(cause) = &attempt.fallback_cause {
             alerts = alerts.into_iter().map(|alert| alert.into_fallback(cause)).collect();

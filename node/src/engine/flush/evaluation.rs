@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::firing_period::Gap;
+use tocsin_core::firing_period::{self, Gap};
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::{OutOfHours, Suppression};
-use tocsin_core::notification::{Content, MemberState, MuteCause};
+use tocsin_core::notification::{Content, MemberState, MuteCause, Status};
 use tocsin_core::time;
-use tocsin_core::timeline::EndCause;
 
 use super::Flush;
 use super::mutes::{MutedMember, Mutes};
@@ -36,6 +35,7 @@ pub(in crate::engine) struct GroupContent {
 pub(super) struct ListedAlert {
     pub(super) hash: AlertHash,
     pub(super) text: message::Alert,
+    /// Its last end is an expiry.
     pub(super) has_expired: bool,
 }
 
@@ -53,8 +53,10 @@ impl GroupContent {
     }
 
     /// See [`Situation::expired`].
-    pub(in crate::engine) fn expired_fingerprints(&self) -> BTreeSet<String> {
-        let expired = self.alerts.iter().filter(|alert| alert.has_expired);
+    pub(in crate::engine) fn expired_fingerprints(&self, content: &Content) -> BTreeSet<String> {
+        // A message lists a held or renewed alert as firing, unless the message closes the incident.
+        let ended = HashSet::<_>::from_iter(content.resolved.iter().chain(&content.catch_up));
+        let expired = self.alerts.iter().filter(|one| one.has_expired && ended.contains(&one.hash));
 
         expired.map(|alert| alert.text.fingerprint.clone()).collect()
     }
@@ -108,6 +110,11 @@ pub(super) struct FlushResult {
     pub(super) unacknowledged: Vec<(AlertHash, Timestamp)>,
     /// The hashes of members that have expired and fired anew.
     pub(super) gaps: Vec<(AlertHash, Gap)>,
+    /// The members that are held or resolved without a resolution, each with its `endsAt`.
+    pub(super) expiries: HashMap<AlertHash, Timestamp>,
+    /// Those of the `fresh_resolutions` that began to fire after the previous flush, each with the
+    /// start of its firing period.
+    pub(super) short_outages: Vec<(AlertHash, Timestamp)>,
     /// The hashes of the group's own members that are unmuted and resolved, and that have ended or
     /// been posted since the previous flush.
     pub(super) fresh_resolutions: Vec<AlertHash>,
@@ -190,6 +197,9 @@ impl Flush {
                 ends_at: Some(alert.times().ends_at),
                 hash: state.hash,
             };
+            let expired_at = state.ends_at().filter(|_| !alert.times().explicit_end);
+            evaluation.found.expiries.extend(expired_at.map(|at| (state.hash, at)));
+
             if moved.contains(&member.alert) && !state.is_resolved() {
                 // Other groups notify of it.
                 let mute = state.mute.filter(|mute| *mute != MuteCause::Waiting);
@@ -216,16 +226,23 @@ impl Flush {
                 let is_fresh = times.updated_at.max(times.ends_at) >= previous_tick;
                 if is_own && is_fresh && state.is_resolved() && state.mute.is_none() {
                     evaluation.found.fresh_resolutions.push(hash);
+                    if (previous_tick..times.ends_at).contains(&times.received_at) {
+                        let began_at = firing_period::began_at(&times);
+                        evaluation.found.short_outages.push((hash, began_at));
+                    }
                 }
 
                 let has_ended = state.is_resolved();
                 let alert = member.alert;
                 evaluation.found.observed.push(ObservedMember { alert, hash, has_ended, muted_by });
             }
-            if with_texts && (state.is_resolved() || state.mute.is_none()) {
+            if with_texts && (state.ends_at().is_some() || state.mute.is_none()) {
+                let times = alert.times();
                 let text = alert.message(state.is_resolved());
-                let has_expired =
-                    state.is_resolved() && EndCause::of(&alert.times()) == EndCause::Expired;
+                let is_renewed = times.continuity.gap.is_some_and(|gap| {
+                    state.status == Status::Firing && gap.posted_at == times.received_at
+                });
+                let has_expired = expired_at.is_some() || is_renewed;
                 evaluation.content.alerts.push(ListedAlert { hash: state.hash, text, has_expired });
             }
         });
@@ -304,8 +321,6 @@ impl Flush {
 
 #[cfg(test)]
 mod tests {
-    use tocsin_core::notification::Status;
-
     use super::*;
 
     const ALERT: EndedMember =

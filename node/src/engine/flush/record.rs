@@ -4,7 +4,7 @@ use tocsin_cluster::kind;
 use tocsin_core::group::Occasion;
 use tocsin_core::label::{AlertHash, Labels};
 use tocsin_core::ledger::Ledger;
-use tocsin_core::notification::{GroupState, Urgency};
+use tocsin_core::notification::{GroupState, MemberState, Urgency};
 use tocsin_core::time;
 
 use super::{Flush, drops};
@@ -41,10 +41,18 @@ impl Flush {
             view.ledger.forget(hash, moment);
         }
 
+        let is_arriving = |member: &&MemberState| !group.is_resumed && member.is_active();
+        let arriving = group.members.iter().filter(is_arriving).map(|member| member.hash);
+        let resumed = owed.iter().copied().filter(|_| group.is_resumed);
+        view.ledger.note_arrivals(arriving.chain(resumed), &self.found.expiries, group, &policy);
+
         if !policy.is_fallback {
             for hash in owed {
                 view.ledger.owe(hash, moment);
             }
+        }
+        if !group.is_resumed && !route.is_escalation() {
+            view.ledger.list_short_outages(&self.found.short_outages, group, &policy, moment);
         }
         if !group.is_resumed {
             view.ledger.close_muted_incident(&self.found.fresh_resolutions, group, &policy, moment);

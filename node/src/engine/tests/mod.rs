@@ -12,6 +12,7 @@ mod fallback;
 mod floor;
 mod growth;
 mod heartbeats;
+mod incidents;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod large;

@@ -128,7 +128,7 @@ async fn notices_lead_a_readable_text_and_only_that_text_mentions_an_expiry() {
 
     let own_texts = own(&["text", "fallback"]);
     for (parts, keys) in [(parts, own_texts), (styled(Style::Alertmanager), Vec::new())] {
-        assert!(!received(&parts, "slack", &keys, &batch).await.shows(&["stopped sending"]));
+        assert!(received(&parts, "slack", &keys, &batch).await.shows(&["stopped sending"]));
     }
 }
 

@@ -1,0 +1,86 @@
+//! Incidents whose outages are over although the receiver has had no closing message, because an
+//! expiry is held or a resolution is withheld. A new alert would join such an incident without
+//! paging, so the incident is closed first, as that of a catch-up is.
+
+use hashbrown::{HashMap, HashSet};
+use jiff::Timestamp;
+
+use super::{Ledger, Moment};
+use crate::firing_period::Gap;
+use crate::group::tick_tolerance;
+use crate::label::AlertHash;
+use crate::notification::{GroupState, MemberState, Policy, Status};
+use crate::time;
+
+impl Ledger {
+    /// These alerts have expired and fired anew. That is news if a flush was due in between,
+    /// although the flush may have found the alert held, or may never have run.
+    pub fn note_gaps(
+        &mut self,
+        gaps: &[(AlertHash, Gap)],
+        group: &GroupState<'_>,
+        policy: &Policy,
+        moment: Moment,
+    ) {
+        let mut renewed = HashSet::new();
+        for (hash, gap) in gaps {
+            if self.knows(*hash) && self.had_flush(gap.expired_at, gap.posted_at, policy) {
+                self.mark_stale(*hash, gap.posted_at, moment);
+                renewed.extend((!self.knows(*hash)).then_some(*hash));
+            }
+        }
+
+        let keeps_incident = |member: &MemberState| {
+            member.status == Status::Firing
+                && !renewed.contains(&member.hash)
+                && self.may_be_in_incident(member.hash)
+        };
+        if !renewed.is_empty() && !group.members.iter().any(keeps_incident) {
+            self.outdate_incident();
+        }
+    }
+
+    /// Outdates the incident if an earlier flush has found all its alerts held or resolved, and one
+    /// of the `arriving` alerts is new. `expiries` has the ends that no source has posted.
+    pub fn note_arrivals(
+        &mut self,
+        arriving: impl IntoIterator<Item = AlertHash>,
+        expiries: &HashMap<AlertHash, Timestamp>,
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) {
+        let can_close = policy.keeps_incidents && policy.send_resolved && !policy.is_fallback;
+        let before_this_flush = match group.is_resumed {
+            true => group.now,
+            false => time::sub(group.tick, tick_tolerance(policy.group_interval)),
+        };
+
+        let was_over = |member: &MemberState| {
+            let expired_at = expiries.get(&member.hash);
+            (member.is_resolved() && !self.knows(member.hash))
+                || expired_at.is_some_and(|at| self.had_flush(*at, before_this_flush, policy))
+        };
+        let is_new = |hash| !self.knows(hash) && !self.owes(hash);
+        let mut incident =
+            group.members.iter().filter(|member| self.may_be_in_incident(member.hash)).peekable();
+
+        if can_close
+            && incident.peek().is_some()
+            && incident.all(was_over)
+            && arriving.into_iter().any(is_new)
+            && !self.awaits_resends(group)
+        {
+            self.outdate_incident();
+        }
+    }
+
+    /// Whether a flush was due between those times, at the pace of the ledger's last tick.
+    fn had_flush(&self, from: Timestamp, until: Timestamp, policy: &Policy) -> bool {
+        let interval = policy.group_interval;
+        let first_from =
+            |tick| if tick < from { time::next_step(tick, interval, from) } else { tick };
+
+        time::since(until, from) >= interval
+            || self.ticks().max().is_some_and(|tick| first_from(tick) < until)
+    }
+}
