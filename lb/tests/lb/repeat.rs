@@ -104,6 +104,7 @@ fn malformed_answers_and_requests_are_shown() {
         text.contains("invalid response") && text.contains("HTTX\\x01/1.1 200\\r\\n"),
         "{text}"
     );
+    assert!(text.contains("  reason: invalid HTTP version\n"), "{text}");
     assert!(text.contains("invalid request") && text.contains("X : 1\\r\\n"), "{text}");
     assert!(!say(&path, "show errors alertmanager_backend").contains("invalid request"));
 }

@@ -125,10 +125,10 @@ impl Data {
 
         let text = match (expired.count(), self.alerts.len()) {
             (0, _) => return None,
-            (1, 1) => "ended because its source stopped sending it".to_owned(),
-            (1, all) => format!("1 of {all} ended because its source stopped sending it"),
+            (1, 1) => "expired because its source stopped sending it".to_owned(),
+            (1, all) => format!("1 of {all} expired because its source stopped sending it"),
             (count, all) => {
-                format!("{count} of {all} ended because their source stopped sending them")
+                format!("{count} of {all} expired because their source stopped sending them")
             }
         };
         Some(Notice::new(text))

@@ -517,9 +517,9 @@ mod tests {
         };
 
         assert_eq!(notice(3, 0), "");
-        assert_eq!(notice(1, 1), "ended because its source stopped sending it");
-        assert_eq!(notice(3, 1), "1 of 3 ended because its source stopped sending it");
-        assert_eq!(notice(3, 2), "2 of 3 ended because their source stopped sending them");
+        assert_eq!(notice(1, 1), "expired because its source stopped sending it");
+        assert_eq!(notice(3, 1), "1 of 3 expired because its source stopped sending it");
+        assert_eq!(notice(3, 2), "2 of 3 expired because their source stopped sending them");
     }
 
     #[test]
@@ -532,7 +532,7 @@ mod tests {
         data.situation = Situation { expired, ..Situation::default() }.into();
 
         let line = read(&data).line();
-        assert!(line.contains("[already resolved] | ended because its source stopped"), "{line}");
+        assert!(line.contains("[already resolved] | expired because its source stopped"), "{line}");
     }
 
     #[test]

@@ -129,7 +129,7 @@ fn an_expiry_does_not_read_as_a_recovery() {
         "global: {{resolve_timeout: 1s}}\nroute: {{receiver: chat, {ROUTE}}}\nreceivers:\n{}",
         chat("chat", &slack, "channel: c")
     );
-    let node = start(&config, &READABLE);
+    let node = start(&config, &[]);
 
     let abandoned = json!([{"labels": {"alertname": "Abandoned"}}]);
     assert_eq!(node.post("/api/v2/alerts", &abandoned).status, 200);

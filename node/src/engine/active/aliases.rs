@@ -37,7 +37,7 @@ pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
         for integration in
             receivers.get(&*route.receiver).into_iter().flat_map(|one| &one.integrations)
         {
-            if let Settings::Opsgenie(settings) = &integration.config {
+            if let Settings::OpsGenie(settings) = &integration.config {
                 let pager = Pager { route, index: integration.index, settings };
                 by_route_key.entry(&route.key).or_default().push(pager);
             }

@@ -21,6 +21,7 @@ mod listed;
 mod missed_outages;
 mod model;
 mod outages;
+mod pagers;
 mod pipeline;
 mod receiver;
 mod senders;

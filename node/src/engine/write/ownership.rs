@@ -1,4 +1,5 @@
-//! Acknowledges and takes over alerts in bulk, for the web UI and the API.
+//! Acknowledges and takes over alerts in bulk, for the web UI and the API, and ends the
+//! acknowledgements of alerts that are over.
 
 use std::sync::Arc;
 
@@ -6,11 +7,13 @@ use jiff::Timestamp;
 use tocsin_cluster::{Durability, Writer};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ownership::{AckEffect, AckRequest};
-use tocsin_core::resolution;
 use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
+use tocsin_core::{firing_period, resolution};
+use tracing::warn;
 
 use super::silence_edits::{self, SilenceError};
 use crate::access::{Actor, SilenceAudit};
+use crate::client::report;
 use crate::engine::state::Shared;
 
 /// Alerts in one write, for which posts wait.

@@ -710,6 +710,7 @@ pub(super) mod tests {
             });
             Reply::json(200, &json!({"key": "OPS-1", "fields": fields}).to_string())
         };
+        let elsewhere = json!({"key": "DB-7", "fields": {"labels": [ours]}}).to_string();
         let (moved, anew) = (["", MOVES], [OPEN, r#"{"key":"OPS-2"}"#]);
         for (mut batch, issue, answers, expected) in [
             (firing(), issue(&ours, "new", "", ""), moved, "GET PUT OPS-1"),
@@ -718,6 +719,7 @@ pub(super) mod tests {
             (firing(), issue(&ours, "done", "Done", "11"), anew, "GET POST POST OPS-2"),
             (firing(), issue(&ours, "done", "Won't Do", "12"), anew, "GET POST POST OPS-2"),
             (firing(), issue("other", "new", "", ""), anew, "GET POST POST OPS-2"),
+            (firing(), Reply::json(200, &elsewhere), anew, "GET POST POST OPS-2"),
             (firing(), Reply::json(404, "{}"), anew, "GET POST POST OPS-2"),
         ] {
             batch.receiver_data = data_of([(ISSUE, "OPS-1".into()), (PROJECT, "OPS".into())]);

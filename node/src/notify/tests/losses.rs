@@ -1,7 +1,8 @@
 //! Responses and settings with which a message would count as sent, or fail for ever, although a
 //! person could be reached.
 
-use super::super::testing::*;
+use super::every::samples;
+use super::testing::*;
 use crate::client::report;
 
 #[test]
@@ -50,4 +51,26 @@ async fn a_moved_service_gets_the_message_and_another_page_refuses_it() {
             assert_eq!(seen[1].body == seen[0].body, method == "POST");
         }
     }
+}
+
+#[tokio::test]
+async fn pushover_without_an_active_device_is_a_refusal() {
+    let sample = samples().find(|sample| sample.name == "pushover").unwrap();
+    let reply = Reply::json(200, r#"{"status":1,"info":"no active devices to send to"}"#);
+    let service = sample.service(vec![reply], false).await;
+
+    let error = send(&service.notifier, &firing()).await.unwrap_err();
+    assert!(error.is_refusal() && report(&error).contains("no active devices"), "{error:?}");
+}
+
+#[tokio::test]
+async fn an_attachment_is_cut_to_the_limit_of_rocket_chat() {
+    let server = Server::start([Reply::json(200, r#"{"success":true}"#)]);
+    let text = "\u{1f525}".repeat(3000);
+    let config =
+        format!("rocketchat_configs: [{{api_url: URL, token: t, token_id: u, text: {text}}}]");
+
+    let message = request_of(&server.notifier(&config), &firing(), &server).await.json();
+    let length = message["attachments"][0]["text"].as_str().unwrap().encode_utf16().count();
+    assert!((4000..=5000).contains(&length), "{length}");
 }

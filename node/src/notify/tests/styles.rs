@@ -114,14 +114,14 @@ async fn a_resolution_names_the_acknowledged_alerts_that_still_fire() {
 }
 
 #[tokio::test]
-async fn notices_lead_a_readable_text_and_only_that_text_mentions_an_expiry() {
+async fn notices_lead_a_readable_text_and_every_text_mentions_an_expiry() {
     let mut batch = still_acknowledged("ann");
     batch.situation.expired.insert(batch.alerts[0].fingerprint.clone());
     let parts = styled(Style::Readable);
 
     let message = received(&parts, "slack", &[], &batch).await;
     let notices = "2 acknowledged alerts of this group are still firing (ann); \
-                   1 of 2 ended because its source stopped sending it";
+                   1 of 2 expired because its source stopped sending it";
     let text = message.json["attachments"][0]["text"].as_str().unwrap();
     assert_eq!(text.lines().next(), Some(notices));
     assert_eq!(text.matches("still firing").count(), 1, "{text}");

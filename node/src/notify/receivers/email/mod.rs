@@ -533,6 +533,34 @@ pub(super) mod tests {
         format!("{headers}\n\n{}", parts.replace("=\n", ""))
     }
 
+    const COPIES: &str =
+        "  headers: {Cc: 'Lead <lead@example.org>, OPS@example.org', Bcc: audit@example.org}\n";
+
+    #[tokio::test]
+    async fn each_copy_goes_once_and_bcc_is_hidden() {
+        let mut server = Smtp::start(&[]);
+        send(&server.notifier(&format!("{PLAIN}{COPIES}")), &firing()).await.unwrap();
+
+        let mail = server.mail();
+        let recipients = ["ops@example.org", "lead@example.org", "audit@example.org"];
+        assert_eq!(mail["to"], serde_json::json!(recipients));
+        assert!(text(&mail).contains("\nCc: Lead <lead@") && !text(&mail).contains("audit@"));
+    }
+
+    #[tokio::test]
+    async fn a_refused_copy_fails_nothing_and_a_copy_alone_is_not_sent() {
+        let config = format!("{PLAIN}{COPIES}");
+
+        let mut server = Smtp::start(&["--refuse=lead@example.org=550 unknown"]);
+        let sent = send(&server.notifier(&config), &firing()).await.unwrap();
+        assert!(!sent.missed && sent.postponed.is_none());
+        assert_eq!(server.mail()["to"].as_array().unwrap().len(), 2);
+
+        let server = Smtp::start(&["--refuse=ops@example.org=450 later"]);
+        send(&server.notifier(&config), &firing()).await.unwrap_err();
+        assert_eq!(server.mails().len(), 0);
+    }
+
     #[tokio::test]
     async fn the_guides_short_forms_make_a_plain_mail() {
         let mut server = Smtp::start(&[]);

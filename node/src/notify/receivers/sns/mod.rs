@@ -359,6 +359,23 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
+    async fn the_mark_of_a_cut_is_never_the_eleventh_attribute() {
+        for (count, is_marked) in [(9, true), (10, false)] {
+            let server = Server::start([Reply::text(200, "")]);
+            let attributes = Vec::from_iter((0..count).map(|index| format!("a{index}: b")));
+            let config = format!(
+                "sns_configs:\n- api_url: URL\n  phone_number: '+1'\n  message: {}\n  \
+                 sigv4: {{region: r, access_key: a, secret_key: s}}\n  attributes: {{{}}}",
+                "x".repeat(1700),
+                attributes.join(", ")
+            );
+
+            let text = decoded(&request_of(&server.notifier(&config), &firing(), &server).await);
+            assert_eq!(text.contains("Name=truncated"), is_marked, "{text}");
+        }
+    }
+
+    #[tokio::test]
     async fn answers_are_classed_by_status_and_word() {
         let error = |code: &str| {
             format!(
