@@ -16,7 +16,7 @@ use crate::time::{self, PackedTime};
 /// Equal posts that are closer together are copies of one post, as when Prometheus lists all nodes.
 const RESEND_MIN: Duration = Duration::from_secs(1);
 
-/// An outage of which no node has had a firing post.
+/// An outage of which no node has had a firing post while it lasted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedOutage {
     /// The `startsAt` of the resolution.
@@ -57,7 +57,15 @@ impl MissedOutage {
         }
 
         let is_after = |stored| firing_period::quiet_since(stored) < post.starts_at;
-        if post.starts_at < post.ends_at && stored.is_none_or(is_after) {
+        // A firing post can wait in a queue until its outage is over, just ahead of the resolution.
+        let was_late = |stored: &Times| {
+            !stored.explicit_end
+                && !stored.timeout
+                && (stored.starts_at..=stored.received_at).contains(&post.ends_at)
+        };
+
+        if post.starts_at < post.ends_at && stored.is_none_or(|one| is_after(one) || was_late(one))
+        {
             return Some(Self::posted(post, now));
         }
         known.map(|known| known.after_further(post, now))

@@ -314,13 +314,16 @@ impl Timeline {
     /// As [`Timeline::note`], with each integration's last confirmation according to its ledger.
     pub fn note_with<'a>(
         &mut self,
-        observation: Observation,
+        mut observation: Observation,
         confirmations: impl IntoIterator<Item = (&'a str, Timestamp)>,
         notified: impl IntoIterator<Item = Event>,
     ) -> bool {
         let before = self.clone();
         if self.events.is_empty() {
             self.push(observation.fired_at.min(observation.at), EventKind::Fired);
+        } else if !self.has_ended() && observation.end_cause == EndCause::Missed {
+            // A flush has found the alert firing, however late its post was.
+            observation.end_cause = EndCause::Resolved;
         }
 
         // A delivery that has waited brings a look that an acknowledgement has overtaken.

@@ -68,6 +68,17 @@ async fn a_resent_resolution_is_caught_up_once_and_the_history_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_firing_post_that_arrives_after_the_end_hides_no_outage() {
+    let (world, node) = start(|_| {}).await;
+    minute(&world, &node, &[("Down/lasting", 600, 9000)]).await;
+    world.run(&[&node], hms(0, 5, 0)).await;
+
+    minute(&world, &node, &[("Down/late", 900, 1140), ("Down/late", 900, 940)]).await;
+    five_minutes(&world, &node, &[("Down/late", 900, 940)]).await;
+    assert!(world.heard().contains(&"1230 /pager: firing Down/lasting Down/late".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn copies_of_one_post_and_the_resolutions_of_scripts_are_quiet() {
     let (world, node) = start(|_| {}).await;
     minute(&world, &node, &[("Copied", 500, 545); 3]).await;

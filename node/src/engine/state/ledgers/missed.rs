@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
+use tocsin_core::alert::Times;
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::mute::out_of_hours;
@@ -75,7 +76,7 @@ impl Shared {
 
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         self.tables.alerts.scan(|alert| {
-            if !(downtime.first_tick()..=downtime.now).contains(&alert.times().ends_at) {
+            if !downtime.may_have_missed(&alert.times()) {
                 return;
             }
             for index in active.routes().matching(&alert) {
@@ -130,6 +131,14 @@ impl Downtime<'_> {
         time::sub(self.since, FLUSH_LAG)
     }
 
+    /// An alert that seems to fire may have ended too: the balancer can hold its resolution, and
+    /// deliver it just before the first flush.
+    fn may_have_missed(&self, alert: &Times) -> bool {
+        let due_by = time::add(alert.received_at, self.active.largest_group_interval);
+
+        self.first_tick() <= if alert.is_past_end(self.now) { alert.ends_at } else { due_by }
+    }
+
     /// `last_seen`: when any ledger last dealt with each alert.
     fn missed(
         &self,
@@ -180,7 +189,7 @@ impl Downtime<'_> {
         let from = self.first_tick();
         let first = if first < from { time::next_step(first, interval, from) } else { first };
         ticks(first, interval)
-            .take_while(|tick| *tick < times.ends_at)
+            .take_while(|tick| *tick < times.ends_at.min(self.now))
             .find(|tick| self.shared.was_active(self.active, route, alert, *tick))
     }
 }
