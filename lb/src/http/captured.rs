@@ -121,6 +121,7 @@ mod tests {
             at: "2026-11-22T19:13:12Z".parse().unwrap(),
             proxy: (name.to_owned(), 2),
             server: server.then(|| ("b".to_owned(), "n1".to_owned())),
+            reason: server.then(|| "no status line".to_owned()),
             client: "10.0.0.1:5".to_owned(),
             bytes: bytes.to_vec(),
         };
@@ -137,6 +138,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("backend b, server n1, event #2") && text.contains("len 1024"));
+        assert_eq!(text.matches("  reason: no status line\n").count(), 1, "{text}");
         assert!(!errors.text(Some("b"), now).contains("frontend f"));
     }
 }

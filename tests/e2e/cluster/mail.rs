@@ -66,3 +66,33 @@ receivers:
     });
     assert_eq!(backup.count(), 0);
 }
+
+#[test]
+fn a_greylisted_recipient_gets_the_mail_although_the_node_is_killed() {
+    // The first mail tries the recipient twice, and the postponed mail then tries it for minutes.
+    let mut greylisting = Smtp::start(&["--greylist=late@x.org"; 8]);
+    let mut accepting = Smtp::start(&[]);
+    let config = |port| {
+        format!(
+            "global: {{smtp_smarthost: '127.0.0.1:{port}', smtp_from: am@x.org, smtp_require_tls: false}}
+route: {{receiver: team, group_wait: 0s}}
+receivers: [{{name: team, email_configs: [to: 'ops@x.org, late@x.org']}}]"
+        )
+    };
+
+    let mut node = Node::solo(&[("alertmanager.yml", &config(greylisting.port))]);
+    node.start();
+    node.wait_ready();
+    assert_eq!(node.post("/api/v2/alerts", &json!([firing("Down")])).status, 200);
+    assert_eq!(greylisting.mail()["to"], json!(["ops@x.org"]));
+    eventually("the mail is recorded", Duration::from_secs(60), || {
+        node.get("/api/v2/alerts/deliveries").contains("\"delivered\"").then_some(())
+    });
+
+    // The response to a post confirms that all earlier records are on the disk.
+    assert_eq!(node.post("/api/v2/alerts", &json!([firing("Down")])).status, 200);
+    node.kill();
+    node.write("alertmanager.yml", &config(accepting.port));
+    node.start();
+    assert_eq!(accepting.mail()["to"], json!(["ops@x.org", "late@x.org"]));
+}

@@ -2,7 +2,6 @@
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use tocsin_testkit::{Reply, Server};
 
 use super::site::{Site, has, is_healthy, shows, url};
 use crate::harness::http;

@@ -42,7 +42,7 @@ pub(crate) async fn post(
     let is_connector = is_connector(&url);
     let request = Request::json(Method::POST, url.clone(), json::body(&card)?);
     let answer = if url.path().contains("/workflows/") && !call.only_builds() {
-        Box::pin(send_to_workflow(call, client, request)).await?
+        Box::pin(send_to_workflow(call, client, &url, request)).await?
     } else {
         call.send(client, request).await?
     };
@@ -69,10 +69,11 @@ pub(crate) async fn post(
 async fn send_to_workflow(
     call: &Call<'_>,
     client: &Client,
+    url: &Url,
     request: Request,
 ) -> Result<Answer, SendError> {
     let cards = &call.parts.card_counts;
-    let workflow = hash(request.url.as_str());
+    let workflow = hash(url.as_str());
     let is_news =
         [Reason::First, Reason::NewAlerts].map(Reason::as_str).contains(&call.batch.reason);
 

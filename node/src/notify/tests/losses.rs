@@ -1,7 +1,7 @@
 //! Responses and settings with which a message would count as sent, or fail for ever, although a
 //! person could be reached.
 
-use super::every::samples;
+use super::services::samples;
 use super::testing::*;
 use crate::client::report;
 

@@ -10,7 +10,7 @@ use crate::notify::receivers::SAMPLES;
 use crate::notify::testing::*;
 use crate::notify::{Batch, SendError, report};
 
-fn samples() -> impl Iterator<Item = &'static Sample> {
+pub(super) fn samples() -> impl Iterator<Item = &'static Sample> {
     SAMPLES.iter().copied().flatten()
 }
 
