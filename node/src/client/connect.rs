@@ -447,14 +447,14 @@ mod tests {
             assert_eq!((seen.line.as_str(), seen.body.is_empty()), (line, status == 303));
             assert_eq!(seen.header("authorization"), "Bearer abc");
         }
-        let (server, ca) = server([Reply::redirect(302, "/")]).await;
+        let (server, ca) = server([Reply::redirect(301, "/")]).await;
         let notifier = server.notifier(&webhook("URL", &ca, ""));
         let error = crate::client::report(&send(&notifier, &firing()).await.unwrap_err());
         assert!(error.contains("10 redirects") && !error.contains("SECRET"), "{error}");
         assert_eq!(server.seen().len(), 11);
         let stays = server.notifier(&webhook("URL", &ca, "    follow_redirects: false\n"));
         let error = send(&stays, &firing()).await.unwrap_err();
-        assert_eq!(error.to_string(), "unexpected status code 302");
+        assert!(error.to_string().starts_with("unexpected status code 301"), "{error}");
     }
 
     #[tokio::test]

@@ -130,14 +130,18 @@ mod tests {
     #[test]
     fn method_and_body_depend_on_the_status() {
         let (post, all) = (Method::POST, "authorization content-type cookie x-own");
-        for status in [301, 302, 303] {
-            let expected = "GET https://a.test/n  authorization cookie x-own";
-            check(post.clone(), status, "/n", expected);
-            check(Method::DELETE, status, "/n", expected);
-            check(Method::GET, status, "/n", expected);
-            check(Method::HEAD, status, "/n", &expected.replace("GET", "HEAD"));
+        let expected = "GET https://a.test/n  authorization cookie x-own";
+        for method in [Method::POST, Method::DELETE, Method::GET] {
+            check(method, 303, "/n", expected);
         }
-        for status in [307, 308] {
+        check(Method::HEAD, 303, "/n", &expected.replace("GET", "HEAD"));
+
+        let result = "https://script.googleusercontent.com/n";
+        check(post.clone(), 302, result, &format!("GET {result}  x-own"));
+        check(post.clone(), 302, "y/", &format!("POST https://a.test/x/y/ {{}} {all}"));
+        check(post.clone(), 302, "/login", "none");
+
+        for status in [301, 307, 308] {
             check(post.clone(), status, "n", &format!("POST https://a.test/x/n {{}} {all}"));
             check(Method::DELETE, status, "?n", &format!("DELETE https://a.test/x/y?n {{}} {all}"));
         }
@@ -151,14 +155,16 @@ mod tests {
     fn credentials_stay_with_the_host_and_those_below() {
         for host in ["a.test", "b.a.test", "c.b.a.test", "a.test:444"] {
             let expected = format!("GET https://{host}/  authorization cookie x-own");
-            check(Method::GET, 302, &format!("https://{host}/"), &expected);
+            check(Method::GET, 303, &format!("https://{host}/"), &expected);
         }
         for host in ["b.test", "test", "aa.test", "a.test.b", "192.0.2.1"] {
             let expected = format!("GET https://{host}/  x-own");
-            check(Method::GET, 302, &format!("https://{host}/"), &expected);
+            check(Method::GET, 303, &format!("https://{host}/"), &expected);
         }
+        check(Method::POST, 301, "https://b.test/", "POST https://b.test/ {} content-type x-own");
+
         let expected = "GET https://u:p@b.test/  authorization x-own";
-        check(Method::GET, 302, "https://u:p@b.test/", expected);
+        check(Method::GET, 303, "https://u:p@b.test/", expected);
     }
 
     #[test]

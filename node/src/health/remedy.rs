@@ -12,6 +12,8 @@ const TLS: &str = "Correct `tls_config`: `ca_file` for a private authority, `ser
 const LOGIN: &str =
     "Renew the receiver's key or token, its webhook's URL, or the credentials in `http_config`.";
 const TELEGRAM_TOKEN: &str = "Correct `bot_token`, or get a new token from Telegram's BotFather.";
+const TELEGRAM_URL: &str =
+    "Correct `bot_token`, and check that `api_url` holds neither the token nor `/sendMessage`.";
 const TELEGRAM_CHAT: &str = "Correct `chat_id`, which begins with -100 for a channel or a \
     supergroup. The bot must be a member of the chat, and be allowed to post there.";
 const SMTP_LOGIN: &str =
@@ -32,10 +34,7 @@ const OTHER: &str = "Check the receiver's address and settings, and the service 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
 const BY_TEXT: [(&[&str], &str); 27] = [
     (&["telegram: unauthorized"], TELEGRAM_TOKEN),
-    (
-        &["telegram: not found"],
-        "Correct `bot_token`, and check that `api_url` holds neither the token nor `/sendMessage`.",
-    ),
+    (&["telegram: not found"], TELEGRAM_URL),
     (&["no active devices"], "Enable a device of this user in Pushover, or correct `device`."),
     (
         &[
@@ -214,7 +213,7 @@ mod tests {
             (400, "Bad Request: not enough rights to send text messages", TELEGRAM_CHAT),
             (403, "Forbidden: bot was kicked from the group chat", TELEGRAM_CHAT),
             (401, "Unauthorized", TELEGRAM_TOKEN),
-            (404, "Not Found", TELEGRAM_TOKEN),
+            (404, "Not Found", TELEGRAM_URL),
             (429, "Too Many Requests: retry after 5", RATE_LIMIT),
         ] {
             let body = format!(

@@ -11,6 +11,7 @@ use tocsin_core::matcher::MatchOp;
 use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_core::time;
 
+use super::arrival::Arrival;
 use super::receiver::Heard;
 use super::world::{TestNode, World, epoch, hms};
 use crate::engine::ApiVersion;
@@ -289,6 +290,8 @@ struct Stored {
     start: i64,
     end: i64,
     timeout: bool,
+    /// Its source has posted the end.
+    is_resolved: bool,
 }
 
 type Key = (usize, String);
@@ -297,6 +300,7 @@ type Key = (usize, String);
 #[derive(Default)]
 struct DayModel {
     alerts: BTreeMap<Id, Stored>,
+    arrivals: BTreeMap<Id, Arrival>,
     groups: BTreeMap<Key, DayGroup>,
     /// Quiet groups of alerts that have changed.
     changed: Vec<Key>,
@@ -325,6 +329,8 @@ struct DayEntry {
     unresolved: BTreeSet<Id>,
     /// Fired in the last notification.
     last: BTreeSet<Id>,
+    /// When each alert was last in a notification.
+    listed_at: BTreeMap<Id, i64>,
 }
 
 impl Default for DayEntry {
@@ -334,6 +340,7 @@ impl Default for DayEntry {
             firing: BTreeSet::new(),
             unresolved: BTreeSet::new(),
             last: BTreeSet::new(),
+            listed_at: BTreeMap::new(),
         }
     }
 }
@@ -398,11 +405,15 @@ impl DayModel {
         made: &mut Vec<(Key, i64)>,
     ) {
         let timeout = end.is_none();
-        let new =
-            Stored { start: start.or(end).unwrap_or(now), end: end.unwrap_or(now + 300), timeout };
+        let (start, end) = (start.or(end).unwrap_or(now), end.unwrap_or(now + 300));
+        let new = Stored { start, end, timeout, is_resolved: end <= now };
         let old = self.alerts.get(&id).copied();
         let stored = old.map_or(new, |old| merge(old, new, now));
         self.alerts.insert(id, stored);
+
+        let before = old.map(|old| (self.arrivals[&id], old.end));
+        self.arrivals.insert(id, Arrival::after_post(before, stored.end, now));
+
         // A post that only prolongs an alert wakes no group.
         let prolongs = |old: Stored| {
             old.start == stored.start
@@ -450,14 +461,44 @@ impl DayModel {
         let fires = |id: &Id| now < self.alerts[id].end;
         let muted = (route.mute)((START + now) % DAY);
         let mut entry = self.log.remove(key).unwrap_or_default();
+        let mut incident = &entry.last & &entry.unresolved;
+        let was_over = incident.iter().all(|id| {
+            // An expiry counts from the next flush that was due at the pace of the last message.
+            let Stored { end, is_resolved, .. } = self.alerts[id];
+            let was_due = !is_resolved && end + (entry.at - end).rem_euclid(route.interval) < now;
+
+            !fires(id) && (was_due || !entry.firing.contains(id))
+        });
         entry.firing.retain(fires);
-        let is_loud =
+        let is_unmuted =
             |id: &Id| !muted && !self.is_inhibited(*id, now) && !self.is_silenced(*id, now);
+        let unmuted: BTreeSet<_> = members.iter().copied().filter(is_unmuted).collect();
+        let is_loud = |id: &Id| unmuted.contains(id);
         let firing: BTreeSet<_> = members.iter().copied().filter(fires).filter(is_loud).collect();
         // Without a live alert, any unmuted resolution closes an open incident.
-        let is_open = !entry.last.is_disjoint(&entry.unresolved);
+        let is_open = !incident.is_empty();
         let closers = members.iter().copied().filter(|id| !fires(id) && is_loud(id));
         let closers = BTreeSet::from_iter(closers.filter(|_| is_open && firing.is_empty()));
+
+        if route.send_resolved && is_open {
+            let is_short_outage = |id: &&Id| {
+                let (end, listed_at) = (self.alerts[*id].end, entry.listed_at.get(*id).copied());
+
+                !fires(id)
+                    && is_loud(id)
+                    && self.arrivals[*id].is_unheard(now - route.interval, end, listed_at)
+            };
+            incident.extend(members.iter().filter(is_short_outage));
+            entry.unresolved.extend(&incident);
+
+            // An incident that an earlier flush has found resolved closes before a new alert pages.
+            if was_over && !firing.is_empty() {
+                self.heard.push(self.line(route, &incident, now));
+                entry.listed_at.extend(incident.iter().map(|id| (*id, now)));
+                entry.unresolved.retain(|id| !incident.contains(id));
+            }
+        }
+
         if !route.send_resolved {
             // The incident closes all the same.
             let has_resolution = entry.unresolved.iter().any(|id| !fires(id) && is_loud(id));
@@ -482,10 +523,8 @@ impl DayModel {
         let is_quiet = firing.is_empty() && !has_ended;
         let is_repeat = !firing.is_empty() && entry.at < now - route.repeat;
         if !firing.is_subset(&entry.firing) || !resolved.is_empty() || is_repeat {
-            let mut ids: Vec<_> = firing.iter().map(Id::to_string).collect();
-            ids.extend(resolved.iter().map(|id| format!("{id}!")));
-            ids.sort();
-            self.heard.push(format!("{now} /{} {}", route.receiver, ids.join(" ")));
+            self.heard.push(self.line(route, &(&firing | &resolved), now));
+            entry.listed_at.extend(firing.union(&resolved).map(|id| (*id, now)));
             entry.unresolved.retain(|id| !resolved.contains(id));
             entry.unresolved.extend(&firing);
             entry = DayEntry { at: now, last: firing.clone(), firing, ..entry };
@@ -502,6 +541,15 @@ impl DayModel {
             self.groups.insert(key.clone(), group);
             self.wake(key, now);
         }
+    }
+
+    /// A notification about these alerts.
+    fn line(&self, route: &Route, ids: &BTreeSet<Id>, now: i64) -> String {
+        let word = |id: &Id| format!("{id}{}", if now < self.alerts[id].end { "" } else { "!" });
+        let mut words: Vec<_> = ids.iter().map(word).collect();
+        words.sort();
+
+        format!("{now} /{} {}", route.receiver, words.join(" "))
     }
 
     fn is_silenced(&self, id: Id, now: i64) -> bool {
@@ -536,7 +584,7 @@ fn merge(old: Stored, new: Stored, now: i64) -> Stored {
     let start = old.start.min(new.start);
     let keeps_end = if new.end <= now { old.end <= now } else { !old.timeout };
     let end = if keeps_end { new.end.max(old.end) } else { new.end };
-    Stored { start, end, timeout: new.timeout }
+    Stored { start, end, ..new }
 }
 
 /// The steps of one moment, posted.

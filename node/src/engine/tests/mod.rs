@@ -1,5 +1,6 @@
 //! The engine from outside: posted alerts, notifications to a receiver in memory, a clock that the test moves.
 
+mod arrival;
 mod cluster;
 mod day;
 mod debts;

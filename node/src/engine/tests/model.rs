@@ -7,6 +7,7 @@ use std::time::Duration;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::time;
 
+use super::arrival::Arrival;
 use super::world::{World, epoch, hms, input};
 use crate::engine::ApiVersion;
 
@@ -95,6 +96,7 @@ fn script(seed: u64) -> Vec<(i64, ScriptStep)> {
 struct ScriptModel {
     /// Start and end of every alert that was ever posted.
     alerts: BTreeMap<Name, (i64, i64)>,
+    arrivals: BTreeMap<Name, Arrival>,
     groups: BTreeMap<String, ScriptGroup>,
     log: BTreeMap<String, ScriptEntry>,
     /// Alertname, start, end.
@@ -122,6 +124,8 @@ struct ScriptEntry {
     unresolved: BTreeSet<Name>,
     /// Fired in the last notification.
     last: BTreeSet<Name>,
+    /// When each alert was last in a notification.
+    listed_at: BTreeMap<Name, i64>,
 }
 
 fn alertname(alert: &str) -> String {
@@ -140,6 +144,10 @@ impl ScriptModel {
         let old = self.alerts.get(alert).copied();
         let merged = old.map_or(new, |old| merge(old, new, now));
         self.alerts.insert(alert.clone(), merged);
+
+        let before = old.map(|(_, end)| (self.arrivals[alert], end));
+        self.arrivals.insert(alert.clone(), Arrival::after_post(before, merged.1, now));
+
         let group = self.groups.entry(alertname(alert)).or_default();
         if group.members.is_empty() || (group.has_ended && now < merged.1) {
             group.has_ended = false;
@@ -201,11 +209,35 @@ impl ScriptModel {
             .get(name)
             .cloned()
             .unwrap_or(ScriptEntry { at: i64::MIN, ..ScriptEntry::default() });
+        let mut incident = &entry.last & &entry.unresolved;
+        let was_over = incident.is_disjoint(&entry.firing) && !incident.iter().any(fires);
         entry.firing.retain(fires);
-        let is_open = |alert: &Name| entry.unresolved.contains(alert);
+
+        if !incident.is_empty() {
+            let short_outages = of(&|alert| {
+                let (end, listed_at) = (self.alerts[alert].1, entry.listed_at.get(alert).copied());
+                let is_muted = self.is_inhibited(alert, now) || self.is_silenced(alert, now);
+
+                end <= now
+                    && !is_muted
+                    && self.arrivals[alert].is_unheard(now - INTERVAL, end, listed_at)
+            });
+            incident.extend(short_outages);
+            entry.unresolved.extend(incident.iter().cloned());
+        }
+
         let firing = of(&|alert| {
             fires(alert) && !self.is_inhibited(alert, now) && !self.is_silenced(alert, now)
         });
+
+        // An incident that an earlier flush has found resolved closes before a new alert pages.
+        if was_over && !incident.is_empty() && !firing.is_empty() {
+            self.heard.push(self.line(&incident, now));
+            entry.listed_at.extend(incident.iter().map(|alert| (alert.clone(), now)));
+            entry.unresolved.retain(|alert| !incident.contains(alert));
+        }
+
+        let is_open = |alert: &Name| entry.unresolved.contains(alert);
         // A webhook gets silenced resolutions too, unless only those would close a live incident.
         let mut resolved =
             of(&|alert| is_open(alert) && !fires(alert) && !self.is_inhibited(alert, now));
@@ -218,13 +250,8 @@ impl ScriptModel {
         let quiet = (firing.is_empty() && !has_ended).then_some(inhibited);
         let is_repeat = !firing.is_empty() && entry.at < now - REPEAT;
         if !firing.is_subset(&entry.firing) || !resolved.is_empty() || is_repeat {
-            let line = |alert: &Name| {
-                let short = alert.split(' ').next().unwrap();
-                format!("{short}{}", if fires(alert) { "" } else { "!" })
-            };
-            let mut lines: Vec<_> = firing.union(&resolved).map(line).collect();
-            lines.sort();
-            self.heard.push(format!("{now} {}", lines.join(" ")));
+            self.heard.push(self.line(&(&firing | &resolved), now));
+            entry.listed_at.extend(firing.union(&resolved).map(|alert| (alert.clone(), now)));
             entry.unresolved.retain(|alert| !resolved.contains(alert));
             entry.unresolved.extend(firing.iter().cloned());
             entry = ScriptEntry { at: now, last: firing.clone(), firing, ..entry };
@@ -237,6 +264,18 @@ impl ScriptModel {
             *group = ScriptGroup { members: left, due: now + INTERVAL, quiet, has_ended };
             self.wake(name, now);
         }
+    }
+
+    /// A notification about these alerts.
+    fn line(&self, alerts: &BTreeSet<Name>, now: i64) -> String {
+        let word = |alert: &Name| {
+            let short = alert.split(' ').next().unwrap();
+            format!("{short}{}", if now < self.alerts[alert].1 { "" } else { "!" })
+        };
+        let mut words: Vec<_> = alerts.iter().map(word).collect();
+        words.sort();
+
+        format!("{now} {}", words.join(" "))
     }
 
     fn is_silenced(&self, alert: &str, now: i64) -> bool {

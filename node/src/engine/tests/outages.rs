@@ -159,13 +159,14 @@ async fn an_acknowledged_alert_is_over_when_it_has_been_so_for_a_quarter_of_an_h
     assert_eq!(heard(&world), ["chat: resolved", "incident: resolved Down/b!"]);
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
+    assert_eq!(heard(&world), ["incident: resolved Down/a!"]);
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(2, 0, 0)).await;
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 14, 0)).await;
     assert_eq!(heard(&world), [""; 0]);
     world.run(&[&node], hms(0, 6, 0)).await;
-    assert_eq!(heard(&world), ["chat: resolved", "incident: resolved Down/a!"]);
+    assert_eq!(heard(&world), ["chat: resolved"]);
     let silence = node.handle.silence(&taken).unwrap();
     assert!(silence.ends_at <= node.handle.now(), "it has ended with the alert");
     node.fire(&["Down/a"]).await;

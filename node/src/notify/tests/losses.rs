@@ -29,7 +29,7 @@ fn an_api_url_that_holds_its_endpoint_is_named() {
 async fn a_moved_service_gets_the_message_and_another_page_refuses_it() {
     for (status, location, method) in [
         (301, "/new", "POST"),
-        (302, "/hook/", "POST"),
+        (302, "/SECRET/hook/", "POST"),
         (307, "/new", "POST"),
         (303, "/response", "GET"),
         (302, "/macros/echo?user_content_key=1", "GET"),
