@@ -50,7 +50,7 @@ impl Prometheus {
             evaluate(&mut active, episodes, now);
             let alerts = self.take_due(&mut active, now);
             if !alerts.is_empty() {
-                posts.push(Post { at: now, node: None, alerts });
+                posts.push(Post { at: now, node: None, is_from_prometheus: true, alerts });
             }
         }
         posts

@@ -10,6 +10,7 @@ use tocsin_cluster::sim::{Disk, Hub, address, ip};
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::MatchOp;
+use tocsin_core::sender::Sender;
 use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_service::clock::PausedClock;
 use tocsin_service::sim::{self, Random};
@@ -277,7 +278,11 @@ impl Stage {
     async fn post(self: Arc<Self>, index: usize) {
         let post = &self.scenario.posts[index];
         self.sleep_until(post.at).await;
+        if self.scenario.balancer_down.iter().any(|down| down.contains(&post.at)) {
+            return;
+        }
 
+        let sender = if post.is_from_prometheus { Sender::Evaluator } else { Sender::Script };
         let value = if self.scenario.has_annotations { post.at } else { 0 }.to_string();
         let alerts = Vec::from_iter(post.alerts.iter().map(|(alert, times)| {
             let has_times = self.scenario.timeless_alert != Some(*alert);
@@ -286,6 +291,7 @@ impl Stage {
                 annotations: Labels::new([("value", &*value)]),
                 starts_at: has_times.then(|| timestamp(times.start)),
                 ends_at: has_times.then(|| timestamp(times.end)),
+                sender,
                 ..AlertInput::default()
             }
         }));

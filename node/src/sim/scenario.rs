@@ -33,6 +33,8 @@ pub(super) struct Scenario {
     /// Every post changes an annotation.
     pub(super) has_annotations: bool,
     pub(super) posts: Vec<Post>,
+    /// No post reaches a node in these times. Lost posts excuse nothing, so they are no [`Fault`].
+    pub(super) balancer_down: Vec<Range<Ms>>,
     pub(super) silences: Vec<Silence>,
     pub(super) reloads: Vec<Reload>,
     pub(super) faults: Vec<Fault>,
@@ -48,7 +50,7 @@ impl Scenario {
         0..self.skews.len()
     }
 
-    /// Lossy links count too. Reloads, mutes and a failing Prometheus are no faults.
+    /// Lossy links count too. Reloads, mutes, lost posts and a failing Prometheus are no faults.
     pub(super) fn has_faults(&self) -> bool {
         self.spans_regions || self.has_faults_during(Ms::MIN..Ms::MAX)
     }
@@ -92,6 +94,8 @@ pub(super) struct Post {
     pub(super) at: Ms,
     /// `None`: any ready node, as behind a balancer.
     pub(super) node: Option<usize>,
+    /// Otherwise a script sends the post.
+    pub(super) is_from_prometheus: bool,
     /// Each alert with its `startsAt` and `endsAt`.
     pub(super) alerts: Vec<(usize, Range<Ms>)>,
 }

@@ -4,8 +4,10 @@
 //! rules then accept both.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use super::faults::{ClusterFaults, Witness};
+use super::outages::{self, Outage};
 use super::routing::Membership;
 use super::spans::{NEVER, Spans};
 use crate::sim::config::{INHIBITOR, Route};
@@ -36,6 +38,10 @@ pub(super) struct AlertFacts {
     /// A post may begin a new firing period.
     pub(super) may_fire_anew: Spans,
     pub(super) reports: Vec<Report>,
+    /// The outages that Prometheus has resolved.
+    pub(super) outages: Vec<Outage>,
+    /// The posts of the alerts that inhibit this alert, for each such source.
+    pub(super) sources: Vec<Rc<[Report]>>,
     /// See [`Membership`].
     pub(super) routed: Spans,
     pub(super) unrouted: Spans,
@@ -91,9 +97,9 @@ impl AlertFacts {
 
     /// The facts on an escalation route, where a firing alert counts as muted until it has waited.
     fn escalated(&self, wait: Ms, faults: &ClusterFaults) -> Self {
-        let starts_at = self.reports.iter().map(|report| report.starts_at).min().unwrap_or(NEVER);
+        let arrived_at = self.reports.iter().map(|one| one.exchange.at).min().unwrap_or(NEVER);
         // The time before the first post is one of the gaps.
-        let causes = self.silences.iter().cloned().chain(Some(-NEVER..starts_at));
+        let causes = self.silences.iter().cloned().chain(Some(-NEVER..arrived_at));
         // A node may know of only one of two silences that overlap.
         let uncertain = causes.map(|span| faults.blur(&Spans::from(span).extended(wait).not()));
         let certain = uncertain.fold(Spans::default(), |any, spans| any.or(&spans.not()));
@@ -133,7 +139,12 @@ pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) 
     for (index, post) in scenario.posts.iter().enumerate() {
         let Some(&exchange) = trace.calls.get(&Call::Post(index)) else { continue };
         for (alert, times) in &post.alerts {
-            posts[*alert].push(Report { exchange, starts_at: times.start, ends_at: times.end });
+            posts[*alert].push(Report {
+                exchange,
+                starts_at: times.start,
+                ends_at: times.end,
+                is_from_prometheus: post.is_from_prometheus,
+            });
         }
     }
 
@@ -155,6 +166,13 @@ pub(super) struct Report {
     pub(super) exchange: Exchange,
     pub(super) starts_at: Ms,
     pub(super) ends_at: Ms,
+    pub(super) is_from_prometheus: bool,
+}
+
+impl Report {
+    pub(super) fn is_resolution(&self) -> bool {
+        self.ends_at <= self.exchange.at
+    }
 }
 
 /// Each post holds until the next one that is certain to replace it. `flush`: the longest time
@@ -197,6 +215,7 @@ fn by_posts(reports: &[Report], faults: &ClusterFaults, flush: Ms) -> AlertFacts
         may_fire_anew: faults.blur(&anew.map(|at| at..at + 1).collect()),
         firing,
         reports: reports.to_vec(),
+        outages: outages::of(reports),
         firing_on: on_nodes(true),
         resolved_on: on_nodes(false),
         ..AlertFacts::default()
@@ -288,7 +307,8 @@ fn add_silences(
 fn add_inhibition(alerts: &mut [AlertFacts], scenario: &Scenario, faults: &ClusterFaults) {
     let labels = || scenario.alerts.iter().enumerate();
     for (source, inhibitor) in labels().filter(|(_, alert)| alert.name == INHIBITOR) {
-        let AlertFacts { firing, resolved, unreported, .. } = alerts[source].clone();
+        let AlertFacts { firing, resolved, unreported, reports, .. } = alerts[source].clone();
+        let reports = Rc::from(reports);
         let held = faults.cold.extended(INHIBITION_HOLD).without(&resolved);
         let possible = unreported.not().or(&held);
 
@@ -301,6 +321,7 @@ fn add_inhibition(alerts: &mut [AlertFacts], scenario: &Scenario, faults: &Clust
             facts.muted = facts.muted.or(&certain);
             facts.unmuted = facts.unmuted.without(&possible);
             facts.may_be_inhibited = facts.may_be_inhibited.or(&possible);
+            facts.sources.push(Rc::clone(&reports));
         }
     }
 }

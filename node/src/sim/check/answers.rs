@@ -7,7 +7,7 @@
 
 use crate::sim::config::RESOLVE_TIMEOUT;
 use crate::sim::scenario::{Ms, SECOND, Scenario};
-use crate::sim::trace::{Answer, Request, Trace};
+use crate::sim::trace::{Answer, Call, Request, Trace};
 
 /// Enough for a response to reach every node's ledger.
 const SETTLE: Ms = 2 * SECOND;
@@ -18,7 +18,7 @@ pub(in crate::sim) fn wrong_answers(scenario: &Scenario, trace: &Trace) -> Vec<S
         let listing = trace.requests.iter().filter(|one| one.alerts().any(|a| a == answer.alert));
         let requests =
             listing.map(|one| format!("\n  {} endpoint {}: {one}", one.at, one.endpoint));
-        let start = last_start(scenario, answer.alert);
+        let start = last_start(scenario, trace, answer.alert);
 
         format!("{answer:?}; last start at {start}{}", String::from_iter(requests))
     };
@@ -36,7 +36,7 @@ fn is_right(scenario: &Scenario, trace: &Trace, answer: &Answer) -> bool {
     let has_accepted = |endpoint: &Option<usize>| {
         confirmed().any(|request| endpoint.is_none_or(|endpoint| endpoint == request.endpoint))
     };
-    let start = last_start(scenario, answer.alert);
+    let start = last_start(scenario, trace, answer.alert);
     let is_certain = |request: &Request| {
         request.at > start && request.closed_at.is_some_and(|at| at < scenario.length - SETTLE)
     };
@@ -45,8 +45,10 @@ fn is_right(scenario: &Scenario, trace: &Trace, answer: &Answer) -> bool {
 }
 
 /// The last post that may have begun an episode: the alert may have ended since the post before.
-fn last_start(scenario: &Scenario, alert: usize) -> Ms {
-    let mut posts = Vec::from_iter(scenario.posts.iter().flat_map(|post| {
+fn last_start(scenario: &Scenario, trace: &Trace, alert: usize) -> Ms {
+    let all = scenario.posts.iter().enumerate();
+    let arrived = all.filter(|(index, _)| trace.calls.contains_key(&Call::Post(*index)));
+    let mut posts = Vec::from_iter(arrived.flat_map(|(_, post)| {
         let own = post.alerts.iter().filter(|(posted, _)| *posted == alert);
         own.map(|(_, times)| (post.at, times))
     }));
@@ -58,7 +60,8 @@ fn last_start(scenario: &Scenario, alert: usize) -> Ms {
         let is_timeless = scenario.timeless_alert == Some(alert);
         let end = if is_timeless { at + RESOLVE_TIMEOUT } else { times.end };
 
-        if end > at && fires_until <= at + SETTLE {
+        let is_missed_outage = end <= at && fires_until < times.start;
+        if is_missed_outage || (end > at && fires_until <= at + SETTLE) {
             start = at;
         }
         fires_until = end;

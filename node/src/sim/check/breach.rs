@@ -13,6 +13,8 @@ const DUPLICATES_MAX: usize = 5;
 pub(in crate::sim) enum Breach {
     /// An alert fired unmuted when its group was due, and the receiver never heard of that episode.
     LostFiring,
+    /// An outage arrived only as a resolution, would have been notified, and got no catch-up.
+    LostCatchUp,
     /// A receiver got firing, and no resolution while the alert was resolved.
     LostResolution,
     /// A receiver failed for long enough, and the fallback was not notified.
@@ -29,6 +31,8 @@ pub(in crate::sim) enum Breach {
     NotFirst,
     /// A live alert has joined an incident that a catch-up opened.
     HiddenByCatchUp,
+    /// An alert has expired and fired anew, and has joined its own former incident.
+    HiddenByOldIncident,
     /// A live node closed a request before its timeout, and not for an overdue request's removed URL.
     RequestCutOff,
     /// An overdue request may have replaced a later message, and the current state did not follow.

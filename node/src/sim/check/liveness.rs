@@ -161,7 +161,7 @@ impl Stream<'_> {
     }
 
     /// When the alert fires anew after it has been expired for a `group_interval`, held or not.
-    fn gap_ends(&self, alert: usize) -> Vec<Ms> {
+    pub(super) fn gap_ends(&self, alert: usize) -> Vec<Ms> {
         let margin = self.cluster.margin;
         let reports = &self.alerts[&alert].reports;
         let may_lack_posts = self.cluster.cold.extended(EXPIRY_HOLD).or(&self.cluster.arrivals);

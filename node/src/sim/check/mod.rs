@@ -11,9 +11,12 @@ mod delivery;
 mod drops;
 mod fallback;
 mod faults;
+mod gap;
 mod incident;
 mod liveness;
+mod missed;
 mod order;
+mod outages;
 mod overdue;
 mod receiver;
 mod report;
@@ -174,8 +177,14 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
 
     let mut violations = Vec::new();
     for stream in &streams {
-        let mut findings =
-            [stream.safety(), stream.liveness(), stream.order(), stream.overdue()].concat();
+        let mut findings = [
+            stream.safety(),
+            stream.liveness(),
+            stream.missed_outages(),
+            stream.order(),
+            stream.overdue(),
+        ]
+        .concat();
         if stream.id.key.is_fallback {
             let key = GroupKey { is_fallback: false, ..stream.id.key };
             let is_original =

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use super::Violation;
 use super::drops::streams_of;
@@ -68,9 +69,12 @@ fn faults(scenario: &Scenario, shown: StreamId) -> impl Iterator<Item = (Ms, Str
         FaultKind::Receiver { endpoint, .. } => endpoint == shown.endpoint || shown.key.is_fallback,
         _ => true,
     });
+    let balancer = |down: &Range<Ms>| (down.start, format!("posts are lost until {}", down.end));
+
     faults
         .map(|fault| (fault.during.start, format!("{:?} until {}", fault.kind, fault.during.end)))
         .chain(scenario.reloads.iter().map(|reload| (reload.at, format!("{reload:?}"))))
+        .chain(scenario.balancer_down.iter().map(balancer))
 }
 
 /// Of a series of failed requests, only the first is listed.
@@ -91,7 +95,8 @@ fn requests(
     requests.iter().map(|request| (request.at, request.to_string())).collect()
 }
 
-/// The calls that change the members, their silences or its inhibitors. Resends are left out.
+/// The calls that change the members, their silences or its inhibitors. Resends are left out,
+/// except the first resend of a resolution, which may cause a catch-up.
 fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
     let labels = scenario.alerts[violation.alert];
     let inhibits = |alert: usize| {
@@ -102,6 +107,7 @@ fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, 
     let mut events = Vec::new();
     let mut ends = BTreeMap::new();
     let mut expiries = Vec::new();
+    let mut resolutions = BTreeMap::new();
     for (call, exchange) in &trace.calls {
         let doubt = if exchange.confirmed_at.is_none() { " (unconfirmed)" } else { "" };
         let at = exchange.at;
@@ -120,8 +126,17 @@ fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, 
                     {
                         expiries.push((*alert, end));
                     }
-                    if fired != (at < times.end) {
-                        add(format!("alert {alert} {}", if fired { "resolved" } else { "firing" }));
+
+                    if times.end <= at {
+                        let count =
+                            resolutions.entry((*alert, times.start, times.end)).or_insert(0);
+                        *count += 1;
+                        if fired || (*count <= 2 && (*alert == violation.alert || inhibits(*alert)))
+                        {
+                            add(format!("alert {alert} resolved, {times:?}"));
+                        }
+                    } else if !fired {
+                        add(format!("alert {alert} firing since {}", times.start));
                     }
                 }
             }

@@ -32,6 +32,8 @@ impl Stream<'_> {
             flag(self.continues_closed_incident(request), Breach::NotFirst, first);
             flag(self.is_caused_by_held_alerts(request, earlier), Breach::HeldAlertSent, first);
             flag(self.joins_catch_up(request, earlier), Breach::HiddenByCatchUp, first);
+            let is_hidden = self.joins_outdated_incident(request, earlier);
+            flag(is_hidden, Breach::HiddenByOldIncident, first);
             let closes_catch_up = self.closes_catch_up(request, earlier);
 
             let mut has_needless_catch_up = false;
@@ -151,7 +153,15 @@ impl Stream<'_> {
 
     /// Whether a catch-up is about an episode that the receiver has been notified of.
     fn repeats_as_catch_up(&self, request: &Request, alert: usize) -> bool {
-        let was_notified = self.mentions(alert).any(|(at, fires)| fires && at < request.at);
+        // Only a fault of the cluster explains a second catch-up of a missed outage.
+        let since = match self.last_missed_outage(alert, request.at) {
+            Some(_) if !self.scenario.has_cluster_faults() => return false,
+            Some(outage) => outage.during.start,
+            None => -NEVER,
+        };
+
+        let was_notified =
+            self.mentions(alert).any(|(at, fires)| fires && (since..request.at).contains(&at));
         request.catch_up.contains(&alert) && was_notified && self.has_fired_recently(request, alert)
     }
 
@@ -180,6 +190,10 @@ impl Stream<'_> {
 
     /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
     fn may_be_untold(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        if self.may_owe_missed_outage(request, alert, earlier) {
+            return true;
+        }
+
         let facts = &self.alerts[&alert];
         let reported = facts.unreported.not();
         let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
@@ -330,6 +344,7 @@ impl Stream<'_> {
 
         !previous.firing.contains(&alert)
             || facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
+            || self.may_owe_missed_outage(request, alert, &[previous])
     }
 
     /// Where every flush repeats, a message out of step may be followed at once by the next flush.

@@ -16,12 +16,12 @@ const WATCHDOG: Alert = Alert { name: "Watchdog", team: "watchdog" };
 const FOREVER: Ms = 14 * 60 * MINUTE;
 
 impl Generator {
-    fn add_alert(&mut self, labels: Alert) -> usize {
+    pub(super) fn add_alert(&mut self, labels: Alert) -> usize {
         self.scenario.alerts.push(labels);
         self.scenario.alerts.len() - 1
     }
 
-    fn any_labels(&mut self) -> Alert {
+    pub(super) fn any_labels(&mut self) -> Alert {
         Alert { name: self.random.choose(&NAMES), team: self.random.choose(&TEAMS) }
     }
 
@@ -63,7 +63,7 @@ impl Generator {
         let mut at = self.time(self.active());
         for _ in 0..=self.random.below(3) {
             let alerts = vec![(alert, at..at + RESOLVE_TIMEOUT)];
-            self.scenario.posts.push(Post { at, node: None, alerts });
+            self.scenario.posts.push(Post { at, node: None, is_from_prometheus: false, alerts });
             at = self.period(at).end;
         }
     }
@@ -129,7 +129,7 @@ impl Generator {
         }
     }
 
-    fn silence(&mut self, target: Target, during: Range<Ms>) {
+    pub(super) fn silence(&mut self, target: Target, during: Range<Ms>) {
         let at = self.time(during.clone());
         let change = match self.random.below(4) {
             0 | 1 => Some(Change::Expire(at)),
@@ -152,7 +152,7 @@ impl Generator {
         self.prometheus_down = self.random.choose(&[period, start..FOREVER]);
     }
 
-    pub(super) fn posts(&mut self) {
+    pub(super) fn replicas(&mut self) {
         let evaluation_interval = self.random.choose(&[5, 15]) * SECOND;
         let is_large = self.scale > 1 || self.scenario.alerts.len() > 100;
         let resend_delay = if is_large || self.random.one_in(2) { MINUTE } else { 10 * SECOND };
@@ -161,6 +161,15 @@ impl Generator {
             let first_evaluation = self.time(0..evaluation_interval);
             let down = self.prometheus_down.clone();
             let replica = Prometheus { first_evaluation, evaluation_interval, resend_delay, down };
+            self.replicas.push(replica);
+        }
+    }
+
+    /// Replaces Prometheus' posts with those of the present episodes.
+    pub(super) fn posts(&mut self) {
+        self.scenario.posts.retain(|post| !post.is_from_prometheus);
+
+        for replica in &self.replicas {
             self.scenario.posts.extend(replica.posts(&self.episodes, self.scenario.length));
         }
         self.scenario.posts.sort_by_key(|post| post.at);

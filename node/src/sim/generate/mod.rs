@@ -3,12 +3,13 @@
 mod alerts;
 mod config;
 mod faults;
+mod lost_posts;
 
 use std::ops::Range;
 
 use tocsin_service::sim::Random;
 
-use super::prometheus::Episode;
+use super::prometheus::{Episode, Prometheus};
 use super::scenario::{Fault, FaultKind, MINUTE, Ms, SECOND, Scenario};
 
 const TEAMS: [&str; 2] = ["db", "web"];
@@ -16,18 +17,31 @@ const TEAMS: [&str; 2] = ["db", "web"];
 /// A long scenario stretches its events by this factor, to about five hours.
 const LONG_SCALE: Ms = 30;
 
+/// Features that are drawn last, so that they leave the rest of a seed's scenario as it is.
+const LATE_FAULTS: [(u64, Feature); 3] =
+    [(3, Generator::overdue_requests), (3, Generator::cut_link), (3, Generator::lost_posts)];
+
 pub(super) fn scenario(seed: u64) -> Scenario {
+    with_faults(seed, &LATE_FAULTS)
+}
+
+/// The same with a balancer that never fails, for tests with recorded seeds or rates.
+pub(super) fn lossless_scenario(seed: u64) -> Scenario {
+    with_faults(seed, &LATE_FAULTS[..2])
+}
+
+/// The same without any of the [`LATE_FAULTS`], for tests with recorded seeds.
+pub(super) fn base_scenario(seed: u64) -> Scenario {
+    generate(seed).scenario
+}
+
+fn with_faults(seed: u64, faults: &[(u64, Feature)]) -> Scenario {
     let mut generator = generate(seed);
 
     if generator.scenario.config.retention.is_none() {
-        generator.add_some(&[(3, Generator::overdue_requests), (3, Generator::cut_link)]);
+        generator.add_some(faults);
     }
     generator.scenario
-}
-
-/// The same without overdue requests of single nodes and cut links, for tests with recorded seeds.
-pub(super) fn base_scenario(seed: u64) -> Scenario {
-    generate(seed).scenario
 }
 
 fn generate(seed: u64) -> Generator {
@@ -37,6 +51,7 @@ fn generate(seed: u64) -> Generator {
         random,
         scenario: Scenario { seed, ..Scenario::default() },
         episodes: Vec::new(),
+        replicas: Vec::new(),
         prometheus_down: 0..0,
     };
     generator.nodes();
@@ -80,6 +95,7 @@ struct Generator {
     scale: Ms,
     scenario: Scenario,
     episodes: Vec<Episode>,
+    replicas: Vec<Prometheus>,
     prometheus_down: Range<Ms>,
 }
 
@@ -139,6 +155,7 @@ impl Generator {
         let fault_ends = self.scenario.faults.iter().map(|fault| fault.during.end);
         self.scenario.length = fault_ends.fold(self.active().end, Ms::max) + tail;
 
+        self.replicas();
         self.posts();
     }
 }

@@ -170,6 +170,23 @@ fn a_held_alert_that_fires_anew_unheard_is_found() {
 }
 
 #[test]
+fn an_alert_that_fires_anew_within_its_old_incident_is_found() {
+    let mut scenario = plain(2, 1, &[seconds(20, 30), seconds(60, 200)], true);
+    scenario.faults.push(down(1, seconds(25, 3_600), 0));
+
+    finds_in(scenario, Breach::HiddenByOldIncident, |_, trace| drop(trace.requests.remove(1)));
+}
+
+#[test]
+fn an_escalation_that_counts_from_a_backdated_start_is_found() {
+    let mut scenario = firing(1, 1, 2 * SECOND);
+    scenario.config.routes[0].group_wait = 30 * SECOND;
+    scenario.posts = vec![post(60, 0..1, seconds(20, 3_600))];
+
+    finds_in(scenario, Breach::MutedAlertSent, |_, trace| trace.requests[0].at = 61 * SECOND);
+}
+
+#[test]
 fn a_live_alert_in_the_incident_of_a_catch_up_is_found() {
     let mut scenario = plain(1, 1, &[seconds(20, 30), seconds(50, 200)], false);
     scenario.faults = vec![receiver(Behaviour::Unavailable, seconds(0, 35))];

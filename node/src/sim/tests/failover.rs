@@ -71,7 +71,12 @@ fn a_returning_node_resolves_nothing_before_it_has_the_records_of_the_others() {
             |alerts: Range<usize>| alerts.map(|alert| (alert, seconds(20, 3_600))).collect();
 
         scenario.posts.retain(|post| post.at < 40 * SECOND);
-        scenario.posts.push(Post { at: 40 * SECOND, node: None, alerts: valid(0..5_000) });
+        scenario.posts.push(Post {
+            at: 40 * SECOND,
+            node: None,
+            is_from_prometheus: false,
+            alerts: valid(0..5_000),
+        });
         isolate(&mut scenario, seconds(30, 60));
         Scenario { latency: 900, ..scenario }
     };

@@ -3,6 +3,7 @@
 mod checker;
 mod failover;
 mod fallback;
+mod missed_outages;
 mod on_call;
 mod order;
 mod overdue;

@@ -87,6 +87,14 @@ fn each_alert_waits_by_itself_and_due_alerts_share_a_message() {
 }
 
 #[test]
+fn a_backdated_alert_waits_from_its_arrival() {
+    let mut scenario = escalation(1);
+    scenario.posts = vec![post(400, 0..1, seconds(20, 3_600))];
+
+    check(scenario, &["700 [0]"]);
+}
+
+#[test]
 fn the_shortest_mute_restarts_the_clock_in_both_kinds_of_escalation_route() {
     for (target, has_flag) in [(Target::Name("Down"), true), (Target::Acknowledge(0), false)] {
         let mut scenario = escalation(1);

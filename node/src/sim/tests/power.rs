@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 
 use crate::sim::check::{Breach, Violation, check};
-use crate::sim::generate::scenario;
+use crate::sim::config::Config;
+use crate::sim::generate::{lossless_scenario, scenario};
 use crate::sim::run::run;
 use crate::sim::scenario::{Change, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario, Target};
-use crate::sim::trace::{Call, Request, Trace};
+use crate::sim::trace::{Call, GroupKey, Request, Trace};
 
 /// The least percentage of damaged traces that the checker must object to.
-const RECORD: [(Damage, Faults, usize); 17] = [
+const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::LoseFirstNotification, Faults::None, 95),
     (Damage::LoseFirstNotification, Faults::Cluster, 88),
     (Damage::LoseResolution, Faults::None, 66),
@@ -31,6 +32,10 @@ const RECORD: [(Damage, Faults, usize); 17] = [
     (Damage::Duplicate, Faults::None, 52),
     (Damage::Duplicate, Faults::Cluster, 34),
     (Damage::Duplicate, Faults::CutLink, 9),
+    (Damage::LoseCatchUp, Faults::None, 0),
+    (Damage::LoseCatchUp, Faults::Cluster, 0),
+    (Damage::CatchUpFalsely, Faults::None, 0),
+    (Damage::CatchUpFalsely, Faults::Cluster, 0),
 ];
 /// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
 const SCENARIOS: usize = 6;
@@ -61,6 +66,10 @@ enum Damage {
     Delay,
     /// By the next node, a second later.
     Duplicate,
+    /// Of an outage that has arrived only as a resolution.
+    LoseCatchUp,
+    /// Of an alert that has arrived only as a resolution, and that no receiver was notified of.
+    CatchUpFalsely,
 }
 
 enum Edit {
@@ -80,9 +89,11 @@ fn the_checker_objects_to_damaged_traces_at_the_recorded_rates_level_2() {
     let mut shortfalls = Vec::new();
 
     for (damage, faults, record) in RECORD {
-        let scenarios = (0..).map(scenario).filter(|one| is_small(one) && faults.are_in(one));
+        let generate = if damage.needs_lost_posts() { scenario } else { lossless_scenario };
+        let scenarios = (0..).map(generate).filter(|one| is_small(one) && faults.are_in(one));
         let samples = scenarios.filter(|one| damage.may_apply(one)).map(|scenario| {
-            let trace = traces.entry(scenario.seed).or_insert_with(|| run(&scenario));
+            let key = (scenario.seed, damage.needs_lost_posts());
+            let trace = traces.entry(key).or_insert_with(|| run(&scenario));
             objections(damage, faults, &scenario, trace)
         });
         let outcomes =
@@ -157,6 +168,10 @@ impl Faults {
 }
 
 impl Damage {
+    fn needs_lost_posts(self) -> bool {
+        matches!(self, Self::LoseCatchUp | Self::CatchUpFalsely)
+    }
+
     /// Spares the runs of scenarios that have no place for the damage.
     fn may_apply(self, scenario: &Scenario) -> bool {
         let has_long_downtime = scenario.faults.iter().any(|fault| {
@@ -165,6 +180,7 @@ impl Damage {
         });
         match self {
             Self::LoseFallback => scenario.config.fallback_after.is_some() && has_long_downtime,
+            _ if self.needs_lost_posts() => !scenario.balancer_down.is_empty(),
             _ => !scenario.silences.is_empty(),
         }
     }
@@ -174,11 +190,17 @@ impl Damage {
         match self {
             Self::Delay => matches!(violation.breach, Breach::Late | Breach::LostFiring),
             Self::Duplicate => violation.breach == Breach::Duplicate,
+            Self::LoseCatchUp => violation.breach == Breach::LostCatchUp,
+            Self::CatchUpFalsely => violation.breach == Breach::FalseFiring,
             _ => violation.verdict.fails_run(),
         }
     }
 
     fn edits(self, faults: Faults, scenario: &Scenario, trace: &Trace) -> Vec<Edit> {
+        if let Self::CatchUpFalsely = self {
+            return false_catch_ups(scenario, trace).map(Edit::Add).collect();
+        }
+
         let accepted = trace.requests.iter().enumerate().filter(|(_, one)| one.is_accepted());
         let edit = |(index, request): (usize, &Request)| match self {
             Self::LoseFirstNotification => (request.is_first && !request.key.is_fallback)
@@ -193,6 +215,12 @@ impl Damage {
                 (request.is_first && !request.key.is_fallback).then_some(Edit::Delay(index))
             }
             Self::Duplicate => duplicate(scenario, request).map(Edit::Add),
+            Self::LoseCatchUp => {
+                let is_missed = |alert: &usize| resolutions_only(scenario, trace, *alert).is_some();
+                let has_missed = request.catch_up.iter().any(is_missed);
+                (has_missed && !request.key.is_fallback).then_some(Edit::RemoveIncident(index))
+            }
+            Self::CatchUpFalsely => None,
         };
         accepted.filter(|(_, request)| faults.affect(scenario, request)).filter_map(edit).collect()
     }
@@ -277,6 +305,42 @@ fn duplicate(scenario: &Scenario, original: &Request) -> Option<Request> {
         firing: original.firing.clone(),
         ..empty_copy(original, original.at + SECOND)
     })
+}
+
+/// Catches up, on its first route, each missed outage that the nodes have kept quiet.
+fn false_catch_ups(scenario: &Scenario, trace: &Trace) -> impl Iterator<Item = Request> {
+    let is_quiet = |alert: &usize| !trace.requests.iter().any(|one| one.firing.contains(alert));
+
+    (0..scenario.alerts.len()).filter(is_quiet).filter_map(|alert| {
+        let Config { routes, endpoints, .. } = &scenario.config;
+        let at = resolutions_only(scenario, trace, alert)? + 100 * SECOND;
+        let team = scenario.alerts[alert].team;
+        let index = routes.iter().position(|route| route.team.is_none_or(|own| own == team))?;
+        let endpoint = endpoints.iter().position(|one| one.receiver == routes[index].receiver)?;
+
+        let key = GroupKey::new(index, &routes[index]);
+        let empty = empty_copy(&Request { endpoint, key, ..Request::default() }, at);
+        let catch_up = vec![alert];
+        (at < scenario.length).then(|| Request {
+            firing: vec![alert],
+            catch_up,
+            is_first: true,
+            ..empty
+        })
+    })
+}
+
+/// When the alert first arrived, if only its resolutions have reached a node.
+fn resolutions_only(scenario: &Scenario, trace: &Trace, alert: usize) -> Option<Ms> {
+    let posts = scenario.posts.iter().enumerate();
+    let arrived = posts.filter(|(index, _)| trace.calls.contains_key(&Call::Post(*index)));
+    let ends = Vec::from_iter(arrived.filter_map(|(_, post)| {
+        let (_, times) = post.alerts.iter().find(|(one, _)| *one == alert)?;
+        Some((post.at, times.end))
+    }));
+
+    let (first, _) = ends.first()?;
+    ends.iter().all(|(at, end)| end <= at).then_some(*first)
 }
 
 fn share_group(scenario: &Scenario, one: &Request, other: &Request) -> bool {

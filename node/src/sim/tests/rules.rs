@@ -257,15 +257,15 @@ fn a_held_alert_is_notified_again_only_if_it_has_started_anew() {
     let downtime = (1, vec![down(0, seconds(25, 55), 0)]);
 
     for (nodes, faults) in [missing_peer, downtime] {
-        for (starts_at, messages) in [(20, 1), (50, 2)] {
+        for (starts_at, expected) in [(20, &[true][..]), (50, &[true, false, true])] {
             let mut scenario = plain(nodes, 1, &[], false);
             scenario.posts =
                 vec![post(20, 0..1, seconds(20, 30)), post(60, 0..1, seconds(starts_at, 3_600))];
             scenario.faults.clone_from(&faults);
 
             let requests = delivered(scenario);
-            assert_eq!(requests.len(), messages, "{faults:?}");
-            assert!(requests.iter().all(|request| request.resolved.is_empty()));
+            let fires = Vec::from_iter(requests.iter().map(|one| !one.firing.is_empty()));
+            assert_eq!(fires, expected, "{faults:?}");
         }
     }
 }

@@ -39,6 +39,7 @@ pub(super) fn post(second: Ms, alerts: Range<usize>, times: Range<Ms>) -> Post {
     Post {
         at: second * SECOND,
         node: None,
+        is_from_prometheus: false,
         alerts: alerts.map(|one| (one, times.clone())).collect(),
     }
 }

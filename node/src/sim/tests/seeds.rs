@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Replay;
 use crate::sim::check::{Breach, Verdict, check, report, wrong_answers};
-use crate::sim::generate::{base_scenario, scenario};
+use crate::sim::generate::{base_scenario, lossless_scenario, scenario};
 use crate::sim::run::run;
 use crate::sim::scenario::{MINUTE, Scenario};
 
@@ -44,97 +44,97 @@ fn a_node_whose_request_has_hung_once_gets_another_turn() {
 /// The ends of a cut link hold an expiry, while the other nodes resolve the alert at the fallback.
 #[test]
 fn a_held_alert_is_not_handed_to_the_fallback_again() {
-    check_pinned(vec![scenario(950_339)]);
+    check_pinned(vec![lossless_scenario(950_339)]);
 }
 
 /// A failing integration is removed before its fallback is due, or is restored with its streak.
 #[test]
 fn a_streak_rests_while_its_integration_is_removed() {
-    check_pinned([41_639_387, 41_639_460].map(scenario).into());
+    check_pinned([41_639_387, 41_639_460].map(lossless_scenario).into());
 }
 
 /// A repeat times out after the last flush of its group, and the alert fires again later.
 #[test]
 fn a_streak_of_a_past_episode_starts_no_fallback() {
-    check_pinned(vec![scenario(41_639_769)]);
+    check_pinned(vec![lossless_scenario(41_639_769)]);
 }
 
 /// One node's packets are dropped, while the receiver refuses each message with a resolved alert.
 #[test]
 fn live_alerts_follow_a_refusal_after_one_more_turn_of_a_failing_node() {
-    check_pinned(vec![scenario(41_641_057)]);
+    check_pinned(vec![lossless_scenario(41_641_057)]);
 }
 
 /// One end of a cut link waits for its connection, while the other end resolves the alert.
 #[test]
 fn a_late_arrival_is_corrected_although_its_request_was_not_overdue() {
-    check_pinned(vec![scenario(41_642_373)]);
+    check_pinned(vec![lossless_scenario(41_642_373)]);
 }
 
 /// A group holds only a refused catch-up when the receiver recovers and a new alert fires.
 #[test]
 fn a_refused_catch_up_waits_for_the_flush_of_a_new_alert() {
-    check_pinned(vec![scenario(41_643_862)]);
+    check_pinned(vec![lossless_scenario(41_643_862)]);
 }
 
 /// A node restarts between the last refusal and the next flush.
 #[test]
 fn a_restarted_node_delays_a_refused_message_by_one_turn() {
-    check_pinned(vec![scenario(41_642_952)]);
+    check_pinned(vec![lossless_scenario(41_642_952)]);
 }
 
 /// An alert fires again in a group that a debt has kept, and a reload renames the receiver.
 #[test]
 fn a_renamed_receiver_keeps_the_group_wait_of_a_new_alert() {
-    check_pinned(vec![scenario(41_644_864)]);
+    check_pinned(vec![lossless_scenario(41_644_864)]);
 }
 
 /// An alert arrives in the millisecond of a flush, so only one node tries before the next flush.
 #[test]
 fn the_fallback_waits_for_the_nodes_whose_flush_has_missed_the_alert() {
-    check_pinned(vec![scenario(41_644_929)]);
+    check_pinned(vec![lossless_scenario(41_644_929)]);
 }
 
 /// Long after the receiver's recovery, one of the fallback's alerts fires anew at a flush.
 #[test]
 fn a_fallback_gets_no_repeat_when_one_of_its_alerts_fires_anew() {
-    check_pinned(vec![scenario(41_646_759)]);
+    check_pinned(vec![lossless_scenario(41_646_759)]);
 }
 
 /// The only node is down when the receiver recovers, and holds the alert after its start.
 #[test]
 fn a_failure_counts_until_the_first_attempt_after_a_downtime() {
-    check_pinned(vec![scenario(41_646_052)]);
+    check_pinned(vec![lossless_scenario(41_646_052)]);
 }
 
 /// A joining node sends a due resolution, and then flushes for a new alert after `group_wait`.
 #[test]
 fn the_first_repeat_after_a_join_is_near_a_fault() {
-    check_all(vec![scenario(41_646_320)]);
+    check_all(vec![lossless_scenario(41_646_320)]);
 }
 
 /// One node's packets are dropped, while its peers work off their queues after a rate limit.
 #[test]
 fn a_failing_node_gets_one_more_turn_after_a_rate_limit() {
-    check_pinned(vec![scenario(41_649_314)]);
+    check_pinned(vec![lossless_scenario(41_649_314)]);
 }
 
 /// One end of a cut link resolves an alert that has fired anew at the other end 255 ms before.
 #[test]
 fn a_resolution_from_the_end_of_a_cut_link_is_corrected_at_the_next_flush() {
-    check_pinned(vec![scenario(41_651_811)]);
+    check_pinned(vec![lossless_scenario(41_651_811)]);
 }
 
 /// A second Prometheus replica resolves an acknowledged alert with a later end.
 #[test]
 fn a_firing_period_counts_from_the_latest_end_of_its_alert() {
-    check_pinned(vec![scenario(41_650_237)]);
+    check_pinned(vec![lossless_scenario(41_650_237)]);
 }
 
 /// During a rolling reload, a peer owes an alert that the new configuration discards.
 #[test]
 fn a_retry_lists_no_moved_alert_that_its_group_has_adopted_since_the_flush() {
-    check_pinned(vec![scenario(52_000_276)]);
+    check_pinned(vec![lossless_scenario(52_000_276)]);
 }
 
 #[test]
