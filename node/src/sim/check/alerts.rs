@@ -33,6 +33,9 @@ pub(super) struct AlertFacts {
     pub(super) unreported: Spans,
     pub(super) muted: Spans,
     pub(super) unmuted: Spans,
+    /// The same two states by silences and time intervals alone.
+    pub(super) silenced: Spans,
+    pub(super) unsilenced: Spans,
     pub(super) may_be_inhibited: Spans,
     pub(super) may_be_acknowledged: Spans,
     /// A post may begin a new firing period.
@@ -84,8 +87,11 @@ impl AlertFacts {
             if !route.has_twin {
                 may_be_muted = may_be_muted.or(&during.into());
                 // A group whose route a reload has removed is not muted.
-                facts.muted = facts.muted.or(&faults.blur(&outside.or(&unrouted)).not());
+                let closed = faults.blur(&outside.or(&unrouted)).not();
+                facts.muted = facts.muted.or(&closed);
+                facts.silenced = facts.silenced.or(&closed);
             }
+            facts.unsilenced = facts.unsilenced.without(&may_be_muted);
             facts.unmuted = facts.unmuted.without(&may_be_muted);
         }
 
@@ -153,6 +159,8 @@ pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) 
     let mut alerts = Vec::from_iter(posts.iter().map(|reports| by_posts(reports, faults, flush)));
     for (index, facts) in alerts.iter_mut().enumerate() {
         add_silences(facts, index, scenario, trace, faults);
+        facts.silenced = facts.muted.clone();
+        facts.unsilenced = facts.unmuted.clone();
     }
     if scenario.config.inhibits {
         add_inhibition(&mut alerts, scenario, faults);

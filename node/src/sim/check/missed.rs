@@ -64,10 +64,11 @@ impl Stream<'_> {
         };
         let is_superseded = quiet.end <= deadline || facts.outages.iter().any(is_later);
 
-        let unmuted = facts.unmuted.without(&self.may_have_been_inhibited(facts));
+        let open = facts.unsilenced.without(&facts.unrouted).without(&self.removed);
         let is_owed = !is_superseded
             && self.meets_flush(alert, start..latest_start, end)
-            && unmuted.without(&facts.unrouted).without(&self.removed).covers(start, deadline)
+            && !self.may_have_been_inhibited(facts).touches(start, end)
+            && open.covers(start, deadline)
             && deadline + margin < end + self.max_delay;
 
         is_owed.then(|| self.firing_arrives(alert, start, deadline, Breach::LostCatchUp))?
@@ -102,7 +103,7 @@ impl Stream<'_> {
     fn may_have_been_inhibited(&self, facts: &AlertFacts) -> Spans {
         let reports = facts.sources.iter().flat_map(|source| source.iter());
 
-        self.cluster.blur(&reports.map(reported_span).collect())
+        self.cluster.blur(&reports.map(reported_span).collect()).or(&facts.may_be_inhibited)
     }
 
     /// Whether the request may be the one catch-up of a missed outage.
@@ -136,7 +137,7 @@ impl Stream<'_> {
         let replicas = facts.outages.iter().filter(|other| other.overlaps(&outage.during));
         let start = replicas.map(|one| one.during.start).fold(outage.during.start, Ms::min);
         let end = outage.during.end;
-        let muted = facts.muted.or(&self.inhibited_for(facts, outage));
+        let muted = facts.silenced.or(&self.inhibited_for(facts, outage));
 
         self.first_start() <= outage.during.start + self.cluster.margin
             && start + self.route.group_wait <= end

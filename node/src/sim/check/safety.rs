@@ -38,8 +38,7 @@ impl Stream<'_> {
 
             let mut has_needless_catch_up = false;
             for &alert in &request.firing {
-                let is_muted = self.was_throughout(&self.alerts[&alert].muted, request);
-                flag(is_muted, Breach::MutedAlertSent, alert);
+                flag(self.is_muted(request, alert, earlier), Breach::MutedAlertSent, alert);
 
                 let is_false = self.is_false_firing(request, alert, earlier);
                 let is_needless = is_false && self.repeats_as_catch_up(request, alert);
@@ -77,6 +76,15 @@ impl Stream<'_> {
     /// Whether something held from when a request may have been rendered until it arrived.
     fn was_throughout(&self, state: &Spans, request: &Request) -> bool {
         state.covers(self.delivery.rendered_from(request.at), request.at)
+    }
+
+    /// Only a source that fired during a missed outage inhibits its catch-up.
+    fn is_muted(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        let facts = &self.alerts[&alert];
+        let is_missed = request.catch_up.contains(&alert)
+            && self.may_owe_missed_outage(request, alert, earlier);
+
+        self.was_throughout(if is_missed { &facts.silenced } else { &facts.muted }, request)
     }
 
     /// An end of a cut link gets the other end's posts only with its next sync.

@@ -28,7 +28,7 @@ fn long_enough() -> Scenario {
     missed(1, seconds(20, 40))
 }
 
-/// Adds alert 1, which inhibits alert 0, and whose resolution first arrives at second 110.
+/// Adds alert 1, which inhibits alert 0, and whose only post arrives at second 110.
 fn with_missed_source(during: Range<Ms>) -> Scenario {
     let mut scenario = long_enough();
     scenario.config.inhibits = true;
@@ -123,6 +123,11 @@ fn an_outage_beside_a_notified_alert_is_caught_up_at_the_pace_of_the_group() {
 #[test]
 fn a_possible_target_is_caught_up_after_its_wait_for_a_source() {
     pages(&with_missed_source(seconds(44, 48)), 140..143);
+}
+
+#[test]
+fn a_source_that_fires_after_the_outage_inhibits_no_catch_up() {
+    pages(&with_missed_source(seconds(100, 3_600)), 140..143);
 }
 
 #[test]
