@@ -6,8 +6,8 @@ use super::order::has_live_alert;
 use crate::sim::trace::Request;
 
 impl Stream<'_> {
-    /// Whether the message closes what may be the incident of a catch-up, or one that a gap has
-    /// outdated. Such a message precedes the live alerts, and resolves the past episode of an alert
+    /// Whether the message closes what may be the incident of a catch-up, or one whose outages are
+    /// over. Such a message precedes the live alerts, and resolves the past episode of an alert
     /// that fires again.
     pub(super) fn closes_catch_up(&self, request: &Request, earlier: &[&Request]) -> bool {
         let is_live = |other: &&Request| has_live_alert(other) && self.is_known_to(other, request);
@@ -24,8 +24,11 @@ impl Stream<'_> {
         let may_be_unseen = self.delivery.resets.touches(since, request.at)
             && request.resolved.iter().all(|alert| self.may_be_owed(request, *alert, earlier));
 
-        let may_be_outdated =
-            || self.may_close_for_gap(request, last_live.map(|index| earlier[index]));
+        let last_live = last_live.map(|index| earlier[index]);
+        let may_be_outdated = || {
+            self.may_close_for_gap(request, last_live)
+                || self.may_close_for_arrival(request, last_live)
+        };
 
         !self.endpoint.is_chat
             && request.firing.is_empty()

@@ -247,6 +247,13 @@ impl DeliveryFaults {
         self.downtimes.or(&self.partial)
     }
 
+    /// Some message may fail or be slow.
+    pub(super) fn troubled(&self) -> Spans {
+        let slow = self.delays.iter().map(|(span, _)| span.clone()).collect();
+
+        self.failing().or(&self.content_faults).or(&slow)
+    }
+
     /// The times at which a fallback may be owed the endpoint's alerts.
     pub(super) fn may_fall_back(&self, after: Ms, witness: &Witness) -> Vec<Range<Ms>> {
         let slow = self.delays.iter().map(|(span, _)| span.clone()).collect();

@@ -81,6 +81,50 @@ impl Stream<'_> {
         !self.endpoint.is_chat && may_close.touches(since + 2 * self.cluster.margin, request.at)
     }
 
+    /// Whether the message may close an incident whose alerts have all been held or resolved for a
+    /// flush, so that a new alert pages. `last_live`: as for [`Self::may_close_for_gap`].
+    pub(super) fn may_close_for_arrival(
+        &self,
+        request: &Request,
+        last_live: Option<&Request>,
+    ) -> bool {
+        let since = last_live.map_or(0, |last| self.delivery.rendered_from(last.at));
+        let listed = last_live.iter().flat_map(|last| &last.firing);
+        let facts = listed.filter_map(|alert| self.alerts.get(alert));
+        let in_use = facts.fold(Spans::default(), |any, facts| any.or(&facts.firing));
+
+        // Without a hold, a mute or a delay, the ordinary resolution has closed the incident.
+        let is_settled = |facts: &AlertFacts| facts.resolved.or(&facts.unreported.not());
+        let may_wait = self.any_member(|facts| facts.unmuted.and(&is_settled(facts)).not());
+        let may_wait = may_wait.or(&self.delivery.troubled()).or(&self.cluster.incomplete);
+        let may_be_live = self.any_member(|facts| facts.resolved.or(&facts.muted).not());
+
+        may_wait.without(&in_use).touches(since, request.at)
+            && may_be_live.touches(self.delivery.rendered_from(request.at), request.at)
+    }
+
+    /// Whether the alert may have fired between two flushes of an open incident, since its last
+    /// resolution. Such an outage is listed as resolved.
+    pub(super) fn may_list_short_outage(
+        &self,
+        request: &Request,
+        alert: usize,
+        earlier: &[&Request],
+    ) -> bool {
+        let is_resolution =
+            |other: &&&Request| other.resolved.contains(&alert) && self.is_known_to(other, request);
+        let since = earlier.iter().rfind(is_resolution).map_or(-NEVER, |last| last.at);
+
+        let members = self.alerts.keys();
+        let listed = members.fold(Spans::default(), |any, one| any.or(&self.may_be_listed(*one)));
+        let reported = self.alerts[&alert].unreported.not();
+        let mut outages = reported.iter().filter(|one| (since..request.at).contains(&one.start));
+
+        !self.escalates
+            && !self.id.key.is_fallback
+            && outages.any(|outage| listed.touches(outage.start, request.at))
+    }
+
     fn any_member(&self, state: impl Fn(&AlertFacts) -> Spans) -> Spans {
         self.alerts.values().fold(Spans::default(), |any, facts| any.or(&state(facts)))
     }

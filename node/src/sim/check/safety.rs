@@ -56,6 +56,7 @@ impl Stream<'_> {
                 may_correct
                     || self.may_be_open(request, alert, earlier)
                     || self.may_close_muted_incident(request, alert, earlier)
+                    || self.may_list_short_outage(request, alert, earlier)
             };
             if let Some(&alert) = request.resolved.iter().find(|alert| !is_due(**alert)) {
                 flag(true, Breach::NeedlessResolution, alert);
