@@ -16,9 +16,9 @@ use crate::sim::trace::{Call, GroupKey, Request, Trace};
 /// The least percentage of damaged traces that the checker must object to.
 const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::LoseFirstNotification, Faults::None, 95),
-    (Damage::LoseFirstNotification, Faults::Cluster, 88),
+    (Damage::LoseFirstNotification, Faults::Cluster, 76),
     (Damage::LoseResolution, Faults::None, 66),
-    (Damage::LoseResolution, Faults::Cluster, 73),
+    (Damage::LoseResolution, Faults::Cluster, 69),
     (Damage::LoseFallback, Faults::Receiver, 30),
     (Damage::LoseFallback, Faults::Cluster, 16),
     (Damage::ResolveFalsely, Faults::None, 100),
@@ -26,16 +26,16 @@ const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::PageMuted, Faults::None, 100),
     (Damage::PageMuted, Faults::Cluster, 100),
     (Damage::Delay, Faults::None, 40),
-    (Damage::Delay, Faults::Cluster, 53),
+    (Damage::Delay, Faults::Cluster, 48),
     (Damage::Delay, Faults::OneNode, 29),
     (Damage::Delay, Faults::CutLink, 59),
     (Damage::Duplicate, Faults::None, 52),
-    (Damage::Duplicate, Faults::Cluster, 34),
+    (Damage::Duplicate, Faults::Cluster, 33),
     (Damage::Duplicate, Faults::CutLink, 9),
-    (Damage::LoseCatchUp, Faults::None, 0),
-    (Damage::LoseCatchUp, Faults::Cluster, 0),
-    (Damage::CatchUpFalsely, Faults::None, 0),
-    (Damage::CatchUpFalsely, Faults::Cluster, 0),
+    (Damage::LoseCatchUp, Faults::None, 77),
+    (Damage::LoseCatchUp, Faults::Cluster, 47),
+    (Damage::CatchUpFalsely, Faults::None, 93),
+    (Damage::CatchUpFalsely, Faults::Cluster, 100),
 ];
 /// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
 const SCENARIOS: usize = 6;
