@@ -99,7 +99,15 @@ impl Stream<'_> {
         let may_wait = may_wait.or(&self.delivery.troubled()).or(&self.cluster.incomplete);
         let may_be_live = self.any_member(|facts| facts.resolved.or(&facts.muted).not());
 
-        may_wait.without(&in_use).touches(since, request.at)
+        // A peer's previous flush may have found the end first. After an acknowledgement, the
+        // receiver's view is stale as after such a flush.
+        let previous_flush = request.at - self.route.group_interval + self.cluster.margin;
+        let acknowledged = self.any_member(|facts| facts.may_be_acknowledged.clone());
+        let is_stale = acknowledged.touches(since, request.at);
+        let seen_by = if is_stale { request.at } else { previous_flush };
+
+        let idle = in_use.not().and(&(since..NEVER).into());
+        (idle.touches(since, seen_by) || idle.and(&may_wait).touches(since, request.at))
             && may_be_live.touches(self.delivery.rendered_from(request.at), request.at)
     }
 

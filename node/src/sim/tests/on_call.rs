@@ -57,7 +57,9 @@ fn an_acknowledgement_that_ends_between_two_flushes_notifies_again() {
 
 #[test]
 fn a_firing_period_is_new_15_minutes_after_the_resolution_although_no_flush_has_seen_that() {
-    for (second, expected) in [(939, &["22 [0]"][..]), (941, &["22 [0]", "943 [0]"])] {
+    let cases = [(939, &["22 [0]", "622 []"][..]), (941, &["22 [0]", "622 []", "943 [0]"])];
+
+    for (second, expected) in cases {
         let mut scenario = half_an_hour(1);
         scenario.silences.push(acknowledge(0, seconds(30, 3_600)));
         scenario
@@ -75,7 +77,7 @@ fn a_replica_that_resends_an_old_resolution_ends_no_acknowledgement() {
         scenario.posts.push(post(second, 0..1, seconds(20, 30)));
         scenario.posts.push(post(second + 50, 0..1, seconds(21, second + 290)));
     }
-    check(scenario, &["22 [0]"]);
+    check(scenario, &["22 [0]", "622 []"]);
 }
 
 #[test]
