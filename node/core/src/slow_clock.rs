@@ -11,22 +11,19 @@ use crate::time::{self, PackedTime};
 
 /// A script may resend a resolution with the present time as its end.
 const LAG_MIN: Duration = Duration::from_secs(5);
-/// The resolutions of two replicas can advance an end once.
-const ADVANCES_MIN: u8 = 2;
 /// The balancer may still deliver a copy of a post this much later.
 const COPY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// As in Prometheus, a firing post is valid for this many resends.
 const VALID_RESENDS: u32 = 4;
 
-/// The last post of an alert whose past end has advanced.
+/// A post that has advanced its alert's past end. The resolutions of two replicas can do that once,
+/// so only a further advance with the same start shows a slow clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AdvancingEnd {
     /// The post's `startsAt`.
     pub starts_at: PackedTime,
     /// The post's `endsAt`, by the sender's clock.
     pub ends_at: PackedTime,
-    /// How often the end has advanced, up to the number that shows a slow clock.
-    pub advances: u8,
 }
 
 /// What a post that looks like a resolution says about its sender's clock.
@@ -42,13 +39,9 @@ pub struct Reading {
 #[must_use]
 pub fn read(post: &Times, stored: &Times, now: Timestamp) -> Reading {
     let known = stored.continuity.advancing_end;
-    let last_post = |advances| AdvancingEnd {
-        starts_at: post.starts_at.into(),
-        ends_at: post.ends_at.into(),
-        advances,
-    };
+    let this_post = AdvancingEnd { starts_at: post.starts_at.into(), ends_at: post.ends_at.into() };
     let firing = |previous_end| Reading {
-        kept: Some(last_post(ADVANCES_MIN)),
+        kept: Some(this_post),
         fires_for: Some(time::since(post.ends_at, previous_end).saturating_mul(VALID_RESENDS)),
     };
     let lags = time::since(now, post.ends_at) >= LAG_MIN;
@@ -61,16 +54,18 @@ pub fn read(post: &Times, stored: &Times, now: Timestamp) -> Reading {
         return end.map(firing).unwrap_or_default();
     }
 
-    if stored.ends_at < post.starts_at {
+    if stored.ends_at <= post.starts_at {
         return Reading::default();
     }
-    if post.ends_at <= stored.ends_at || !lags {
-        return Reading { kept: known, fires_for: None };
-    }
 
-    let same_outage = known.filter(|known| known.starts_at.get() == post.starts_at);
-    match same_outage.map_or(0, |known| known.advances).saturating_add(1) {
-        ADVANCES_MIN.. => firing(stored.ends_at),
-        advances => Reading { kept: Some(last_post(advances)), fires_for: None },
+    let is_continued = |known: AdvancingEnd| {
+        known.starts_at.get() == post.starts_at && known.ends_at.get() < post.ends_at
+    };
+    match known {
+        Some(known) if lags && is_continued(known) => firing(known.ends_at.get()),
+        None if lags && stored.ends_at < post.ends_at => {
+            Reading { kept: Some(this_post), fires_for: None }
+        }
+        _ => Reading { kept: known, fires_for: None },
     }
 }

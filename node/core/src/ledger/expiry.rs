@@ -5,7 +5,7 @@
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 
-use super::{Ledger, Moment};
+use super::{Ledger, Moment, Row};
 use crate::firing_period::Gap;
 use crate::group::tick_tolerance;
 use crate::label::AlertHash;
@@ -24,9 +24,16 @@ impl Ledger {
     ) {
         let mut renewed = HashSet::new();
         for (hash, gap) in gaps {
-            if self.knows(*hash) && self.had_flush(gap.expired_at, gap.posted_at, policy) {
+            let is_older = |row: &Row| {
+                (row.is_known() || row.is_open())
+                    && row.opened.max(row.episode) < Moment::at(gap.posted_at)
+            };
+
+            if self.rows.get(hash).is_some_and(is_older)
+                && self.had_flush(gap.expired_at, gap.posted_at, policy)
+            {
                 self.mark_stale(*hash, gap.posted_at, moment);
-                renewed.extend((!self.knows(*hash)).then_some(*hash));
+                renewed.insert(*hash);
             }
         }
 
@@ -41,7 +48,8 @@ impl Ledger {
     }
 
     /// Outdates the incident if an earlier flush has found all its alerts held or resolved, and one
-    /// of the `arriving` alerts is new. `expiries` has the ends that no source has posted.
+    /// of the `arriving` alerts is new. An acknowledged alert counts from its resolution.
+    /// `expiries` has the ends that no source has posted.
     pub fn note_arrivals(
         &mut self,
         arriving: impl IntoIterator<Item = AlertHash>,

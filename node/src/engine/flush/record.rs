@@ -33,10 +33,10 @@ impl Flush {
         // Read first: an alert counts as seen once its row has been touched.
         let owed = self.owed_between_ticks(&view.ledger, group);
 
+        view.ledger.note_gaps(&self.found.gaps, group, &policy, moment);
         for (hash, at) in &self.found.unacknowledged {
             view.ledger.mark_stale(*hash, *at, moment);
         }
-        view.ledger.note_gaps(&self.found.gaps, group, &policy, moment);
         for hash in self.resolved_elsewhere(integration, &view.ledger) {
             view.ledger.forget(hash, moment);
         }

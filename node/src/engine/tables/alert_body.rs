@@ -116,8 +116,6 @@ struct AdvancingEndBody {
     starts_at: Option<Time>,
     #[prost(message, optional, tag = "2")]
     ends_at: Option<Time>,
-    #[prost(uint32, tag = "3")]
-    advances: u32,
 }
 
 impl AdvancingEndBody {
@@ -125,7 +123,6 @@ impl AdvancingEndBody {
         Self {
             starts_at: Some(end.starts_at.get().into()),
             ends_at: Some(end.ends_at.get().into()),
-            advances: end.advances.into(),
         }
     }
 
@@ -133,7 +130,6 @@ impl AdvancingEndBody {
         Ok(AdvancingEnd {
             starts_at: moment(self.starts_at, "advancingEnd.startsAt")?.into(),
             ends_at: moment(self.ends_at, "advancingEnd.endsAt")?.into(),
-            advances: u8::try_from(self.advances).unwrap_or(u8::MAX),
         })
     }
 }
@@ -317,7 +313,6 @@ mod tests {
                 advancing_end: Some(AdvancingEnd {
                     starts_at: at(9, 4).into(),
                     ends_at: at(9, 5).into(),
-                    advances: 1,
                 }),
             },
             timeout: true,

@@ -3,6 +3,7 @@
 
 use tocsin_core::sender::Sender;
 
+use super::outages::acknowledge;
 use super::world::{TestNode, World, hms, post_from};
 
 const CONFIG: &str = "
@@ -79,6 +80,40 @@ async fn only_an_evaluator_with_a_slow_clock_fires_and_its_resolution_counts_at_
         world.run_by_seconds(&[&node], 60).await;
     }
     assert_eq!(world.heard(), ["660 /a: resolved Slow!"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_with_different_starts_fire_only_if_their_ends_keep_advancing() {
+    let (world, node) = start().await;
+    world.run(&[&node], hms(0, 10, 0)).await;
+
+    for minute in 0..10 {
+        for (start, end) in [(500, 515), (515, 530)] {
+            post_from(&node, Sender::Evaluator, "Blip", start, Some(end)).await;
+        }
+        for start in [240, 255] {
+            post_from(&node, Sender::Evaluator, "Slow", start, Some(start + 240 + 60 * minute))
+                .await;
+        }
+        world.run_by_seconds(&[&node], 60).await;
+    }
+
+    assert_eq!(world.heard(), ["660 /a: firing Slow"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_start_from_grafana_opens_a_new_incident_after_an_acknowledgement() {
+    let (world, node) = start().await;
+    post_from(&node, Sender::Grafana, "Down/a", -1, None).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    acknowledge(&node, &["Down", "a"]).await;
+    world.run(&[&node], hms(0, 59, 0)).await;
+    world.heard();
+
+    post_from(&node, Sender::Grafana, "Down/a", HOUR - 30, None).await;
+    world.run(&[&node], hms(0, 10, 0)).await;
+
+    assert_eq!(world.heard(), ["3630 /a: resolved Down/a!", "3630 /a: firing Down/a"]);
 }
 
 #[tokio::test(start_paused = true)]
