@@ -15,6 +15,8 @@ use crate::time::{self, PackedTime};
 
 /// Equal posts that are closer together are copies of one post, as when Prometheus lists all nodes.
 const RESEND_MIN: Duration = Duration::from_secs(1);
+/// A resolution follows a firing post from the same queue within this time.
+const QUEUE_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// An outage of which no node has had a firing post while it lasted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +64,7 @@ impl MissedOutage {
             !stored.explicit_end
                 && !stored.timeout
                 && (stored.starts_at..=stored.received_at).contains(&post.ends_at)
+                && time::since(now, stored.received_at) <= QUEUE_DELAY_MAX
         };
 
         if post.starts_at < post.ends_at && stored.is_none_or(|one| is_after(one) || was_late(one))

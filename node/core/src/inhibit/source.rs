@@ -133,10 +133,12 @@ impl Sources {
         Some(Eligible { id, sides: if target_is_two_sided { 1 } else { 2 } })
     }
 
-    /// A source whose own start and end enclose that time.
+    /// A source whose own start and end enclose that time. A source that has flapped has lost the
+    /// starts of its earlier outages, so only its end counts.
     pub(super) fn fired_at(&self, eligible: Eligible, at: Timestamp) -> Option<Fingerprint> {
         let has_started = |source: &Fingerprint| {
-            self.alerts.get(source).is_some_and(|source| source.times.starts_at <= at)
+            let times = self.alerts.get(source).map(|source| source.times);
+            times.is_some_and(|times| times.starts_at <= at || times.continuity.since.is_some())
         };
 
         self.by_end[..eligible.sides].iter().flatten().find_map(|set| {

@@ -135,6 +135,18 @@ async fn a_target_waits_for_a_source_which_counts_from_its_start_to_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_source_that_fires_again_before_the_verdict_has_still_inhibited() {
+    let (world, node) = start(|_| {}).await;
+    let symptom = ("Symptom", 500, 545);
+
+    minute(&world, &node, &[("Cause", 490, 560), symptom]).await;
+    five_minutes(&world, &node, &[("Cause", 650, 2000), symptom]).await;
+
+    let heard = world.heard();
+    assert!(heard.iter().all(|line| line.contains("Cause")) && !heard.is_empty(), "{heard:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_known_episode_is_not_caught_up_from_another_replica_or_under_other_labels() {
     let (world, node) = start(|_| {}).await;
     minute(&world, &node, &[("Down/a", 600, 840)]).await;

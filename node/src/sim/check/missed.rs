@@ -68,6 +68,7 @@ impl Stream<'_> {
         let is_owed = !is_superseded
             && self.meets_flush(alert, start..latest_start, end)
             && !self.may_have_been_inhibited(facts).touches(start, end)
+            && !facts.sources.iter().any(|source| has_flapped(source, start, deadline))
             && open.covers(start, deadline)
             && deadline + margin < end + self.max_delay;
 
@@ -172,6 +173,18 @@ impl Stream<'_> {
 
         starts.min().unwrap_or_default()
     }
+}
+
+/// Whether a source has fired again after a resolution, and has not ended before `start`. Its
+/// earlier outages are then unknown, so it counts as having inhibited.
+fn has_flapped(source: &[Report], start: Ms, deadline: Ms) -> bool {
+    let is_resolution = |report: &&Report| report.ends_at <= report.exchange.at;
+    let resolved_at = source.iter().filter(is_resolution).map(|one| one.exchange.at).min();
+
+    source.iter().filter(|report| !is_resolution(report)).any(|report| {
+        resolved_at.is_some_and(|at| (at..=deadline).contains(&report.exchange.at))
+            && start <= report.ends_at
+    })
 }
 
 /// The past time in which a post says that its alert fired.
