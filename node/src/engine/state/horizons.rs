@@ -41,9 +41,22 @@ impl Shared {
         // A peer without Alertmanager's files may have started first.
         let is_new = first_start.is_none_or(|at| self.clock.now() < time::add(at, MIGRATION_WAIT));
         let has_imports = || has_imports(&*self.tables.log) || has_imports(&*self.tables.silences);
-        if is_new && horizons.get(Horizon::Migration).is_none() && has_imports() {
+        if is_new
+            && horizons.get(Horizon::Migration).is_none()
+            && has_imports()
+            && !self.has_alerts_before_start()
+        {
             self.set_to_start(Horizon::Migration);
         }
+    }
+
+    /// Whether the cluster has run a release without horizons, whose migration is long over.
+    fn has_alerts_before_start(&self) -> bool {
+        let start = self.tables.horizons.get(Horizon::Start);
+
+        let mut is_found = false;
+        self.tables.alerts.scan(|alert| is_found |= Some(alert.times().received_at) < start);
+        is_found
     }
 
     /// Notes that a limit has refused a firing alert.
