@@ -83,7 +83,7 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
     run(on(&new, "restore --check").arg(&archive), 0, &format!(" {} alerts", sink.count()));
     assert!(!path(&new, "data").exists());
     run(on(&new, "restore").arg(&archive), 0, "not-installed");
-    assert_eq!(shell(&new, "ls data/tocsin"), "lock\nwal-000000000001\n");
+    assert_eq!(shell(&new, "ls data/tocsin"), "lock\nrestored\nwal-000000000001\n");
     assert_eq!(shell(&new, "ls etc/tocsin"), "alertmanager.yml\ntemplates\nweb.yml\n");
     assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"\"\n");
     if needs::is_met(needs::root("the check of the restored files' owners")) {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Claim, ClaimRequest, Cluster, Draft, Durability, Release, kind};
-use tokio::sync::Mutex;
+use tokio::sync::Semaphore;
 
 const CARDS_MAX: usize = 25;
 /// Resolutions and repeats leave this many cards for new alerts.
@@ -33,11 +33,17 @@ struct CardsBody {
 
 /// All receivers of a node share the counts, also over a reload. Nothing is counted before the node
 /// has its cluster.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct CardCounts {
     cluster: OnceLock<Weak<Cluster>>,
-    /// Held while this node changes a record.
-    turn: Mutex<()>,
+    /// Queues this node's changes, so that only one of them competes for a claim.
+    turn: Semaphore,
+}
+
+impl Default for CardCounts {
+    fn default() -> Self {
+        Self { cluster: OnceLock::new(), turn: Semaphore::new(1) }
+    }
 }
 
 impl CardCounts {
@@ -76,7 +82,7 @@ impl CardCounts {
         let key = Bytes::copy_from_slice(workflow.as_bytes());
         let now_ms = now.as_millisecond();
 
-        let _turn = self.turn.lock().await;
+        let _turn = self.turn.acquire().await;
         let give_up_at = tokio::time::Instant::now() + CLAIM_WAIT_MAX;
         loop {
             let stored = cluster.read(kind::CARDS, &key);

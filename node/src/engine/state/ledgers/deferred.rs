@@ -13,12 +13,11 @@ impl Shared {
 
         for key in self.tables.ledgers.groups() {
             for stored in self.tables.ledgers.of_group(&key) {
-                let addressee = &stored.addressee;
-                if *addressee.kind != *"email" || stored.decode().deferred_by().is_none_or(is_held)
-                {
+                if stored.decode().deferred_by().is_none_or(is_held) {
                     continue;
                 }
 
+                let addressee = &stored.addressee;
                 let mut integrations = active.integrations(&addressee.receiver).iter();
                 let integration = integrations.find(|one| one.addressee == *addressee);
                 let routes = active.routes().of_group(&key, &addressee.receiver);
