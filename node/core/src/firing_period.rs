@@ -120,8 +120,8 @@ pub fn is_new(
 
 /// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.
 ///
-/// The wait counts from the alert's arrival. Nobody could respond earlier, and some senders backdate
-/// `startsAt`.
+/// The wait counts from the alert's arrival. Nobody could respond earlier, and some senders
+/// backdate `startsAt`.
 #[must_use]
 pub fn escalates_at(alert: &Times, wait: Duration, unmuted_at: Option<Timestamp>) -> Timestamp {
     let began_at = began_at(alert);

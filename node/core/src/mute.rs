@@ -120,7 +120,8 @@ pub fn out_of_hours(route: &Route, intervals: &Intervals, tick: Timestamp) -> Op
     (!by.is_empty()).then_some(OutOfHours { why: Suppression::MuteInterval, by })
 }
 
-/// The first of `from` and the full minutes up to `until` at which no time interval mutes the route.
+/// The first of `from` and the full minutes up to `until` at which no time interval mutes the
+/// route.
 #[must_use]
 pub fn opens_at(
     route: &Route,

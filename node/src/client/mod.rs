@@ -1,5 +1,5 @@
-//! The HTTP client of receivers, events, traces, `amtool` and `migrate`: all settings of `http_config`, and
-//! redirects. It knows neither payloads nor which answers to retry.
+//! The HTTP client of receivers, events, traces, `amtool` and `migrate`: all settings of
+//! `http_config`, and redirects. It knows neither payloads nor which answers to retry.
 
 mod connect;
 mod deny;

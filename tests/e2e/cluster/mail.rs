@@ -74,7 +74,10 @@ fn a_greylisted_recipient_gets_the_mail_although_the_node_is_killed() {
     let mut accepting = Smtp::start(&[]);
     let config = |port| {
         format!(
-            "global: {{smtp_smarthost: '127.0.0.1:{port}', smtp_from: am@x.org, smtp_require_tls: false}}
+            "global:
+  smtp_smarthost: 127.0.0.1:{port}
+  smtp_from: am@x.org
+  smtp_require_tls: false
 route: {{receiver: team, group_wait: 0s}}
 receivers: [{{name: team, email_configs: [to: 'ops@x.org, late@x.org']}}]"
         )

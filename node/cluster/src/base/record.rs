@@ -34,7 +34,8 @@ pub mod kind {
     pub const LEDGER: Kind = 10;
     /// Times before which the cluster may lack alerts that were posted; key: a text.
     pub const HORIZON: Kind = 11;
-    /// The times of the last cards to a Teams workflow; key: the SHA-256 of its URL, in hexadecimal.
+    /// The times of the last cards to a Teams workflow; key: the SHA-256 of its URL, in
+    /// hexadecimal.
     pub const CARDS: Kind = 12;
 }
 

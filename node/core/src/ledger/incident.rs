@@ -51,9 +51,9 @@ impl Ledger {
         }
     }
 
-    /// Owes the resolutions of outages that began and ended between two flushes, if the receiver has
-    /// been notified of the group. Each alert comes with the start of its firing period, in which it
-    /// is listed only once.
+    /// Owes the resolutions of outages that began and ended between two flushes, if the receiver
+    /// has been notified of the group. Each alert comes with the start of its firing period, in
+    /// which it is listed only once.
     pub fn list_short_outages(
         &mut self,
         outages: &[(AlertHash, Timestamp)],

@@ -54,7 +54,8 @@ impl GroupContent {
 
     /// See [`Situation::expired`].
     pub(in crate::engine) fn expired_fingerprints(&self, content: &Content) -> BTreeSet<String> {
-        // A message lists a held or renewed alert as firing, unless the message closes the incident.
+        // A message lists a held or renewed alert as firing, unless the message closes the
+        // incident.
         let ended = HashSet::<_>::from_iter(content.resolved.iter().chain(&content.catch_up));
         let expired = self.alerts.iter().filter(|one| one.has_expired && ended.contains(&one.hash));
 

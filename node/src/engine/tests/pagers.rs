@@ -67,7 +67,8 @@ fn opsgenie(second_route: &str, second_pager: &str) -> String {
   routes:
     - {{receiver: db, continue: true, mute_time_intervals: [night]}}
     - {{receiver: web, {second_route}}}
-time_intervals: [{{name: night, time_intervals: [times: [{{start_time: '00:00', end_time: '06:00'}}]]}}]
+time_intervals:
+  - {{name: night, time_intervals: [times: [{{start_time: '00:00', end_time: '06:00'}}]]}}
 receivers:
   - {{name: db, opsgenie_configs: [{{api_url: URL/db/, api_key: one}}]}}
   - {{name: web, opsgenie_configs: [{{api_url: URL/web/, {second_pager}}}]}}"

@@ -304,7 +304,8 @@ impl Sender {
                 .is_ok_and(|at: Timestamp| minutes * 60 < time::since(call.now, at).as_secs()),
             None => fields.status.iter().any(|status| status.category.key == "done"),
         };
-        // Jira also finds a moved issue by its former key, but refuses our edits in another project.
+        // Jira also finds a moved issue by its former key, but refuses our edits in another
+        // project.
         let is_ours = issue.key == key && fields.labels.iter().any(|one| one == label);
         Ok((is_ours && !is_declined && !is_over).then_some(issue))
     }

@@ -1,8 +1,8 @@
 //! The verdict on outages that have arrived only as a resolution: would they have been notified if
 //! their posts had arrived on time?
 //!
-//! Every node judges every such outage, as every node flushes every group. The ledgers owe an outage
-//! only once, and the verdict is stored so that no later reload changes it.
+//! Every node judges every such outage, as every node flushes every group. The ledgers owe an
+//! outage only once, and the verdict is stored so that no later reload changes it.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
