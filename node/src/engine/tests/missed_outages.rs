@@ -79,6 +79,25 @@ async fn a_firing_post_that_arrives_after_the_end_hides_no_outage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_alert_that_has_arrived_under_its_own_labels_does_not_count_as_relabelled() {
+    let (world, node) = start(|_| {}).await;
+    for end in [840, 610] {
+        for name in ["Down/a", "Down/b"] {
+            post_from(&node, Sender::Evaluator, name, 600, Some(end)).await;
+        }
+        world.run(&[&node], hms(0, 0, 10)).await;
+    }
+    world.run(&[&node], hms(0, 1, 40)).await;
+
+    // The other replica's posts have waited in its queue.
+    let resolution = ("Down/a", 600, 700);
+    minute(&world, &node, &[("Down/a", 600, 900), resolution]).await;
+    five_minutes(&world, &node, &[resolution]).await;
+
+    assert_eq!(world.heard(), ["780 /pager: firing Down/a", "780 /pager: resolved Down/a!"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn copies_of_one_post_and_the_resolutions_of_scripts_are_quiet() {
     let (world, node) = start(|_| {}).await;
     minute(&world, &node, &[("Copied", 500, 545); 3]).await;

@@ -13,7 +13,7 @@ use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::missed_outage::{MissedOutage, Stage};
 use tocsin_core::mute::last_opened;
 use tocsin_core::route::{Route, RouteIndex};
-use tocsin_core::time;
+use tocsin_core::{firing_period, time};
 
 use super::missed::{Debts, ticks};
 use crate::engine::active::ActiveConfig;
@@ -33,6 +33,8 @@ struct Candidate {
     outage: MissedOutage,
     span: RangeInclusive<Timestamp>,
     may_be_inhibited: bool,
+    /// A post with these labels has arrived before the outage's end, so the labels are not new.
+    was_known: bool,
     /// The groups that may still be owed a catch-up, each by its route and key.
     groups: Vec<(RouteIndex, String)>,
 }
@@ -115,6 +117,7 @@ impl Shared {
             hash: alert.hash_xx(),
             name: name.into(),
             outage,
+            was_known: firing_period::began_at(&times) < *span.end(),
             span,
             may_be_inhibited: alert.is_inhibition_target(),
             groups: active.routes().matching(alert).into_iter().filter_map(group).collect(),
@@ -212,7 +215,9 @@ impl Shared {
             }
         });
 
-        for Candidate { name, span, groups, .. } in candidates {
+        for Candidate { name, span, groups, .. } in
+            candidates.iter_mut().filter(|one| !one.was_known)
+        {
             if arrivals.get(&(name.clone(), *span.start())).is_some_and(|at| at < span.end()) {
                 groups.clear();
             }
