@@ -138,7 +138,10 @@ impl Sources {
     pub(super) fn fired_at(&self, eligible: Eligible, at: Timestamp) -> Option<Fingerprint> {
         let has_started = |source: &Fingerprint| {
             let times = self.alerts.get(source).map(|source| source.times);
-            times.is_some_and(|times| times.starts_at <= at || times.continuity.since.is_some())
+
+            times.is_some_and(|Times { starts_at, continuity, .. }| {
+                starts_at <= at || continuity.since.is_some_and(|since| since < starts_at)
+            })
         };
 
         self.by_end[..eligible.sides].iter().flatten().find_map(|set| {

@@ -175,15 +175,13 @@ impl Stream<'_> {
     }
 }
 
-/// Whether a source has fired again after a resolution, and has not ended before `start`. Its
-/// earlier outages are then unknown, so it counts as having inhibited.
+/// Whether a source has begun a further outage, which has not ended before `start`. Its earlier
+/// outages are then unknown, so the source counts as having inhibited.
 fn has_flapped(source: &[Report], start: Ms, deadline: Ms) -> bool {
-    let is_resolution = |report: &&Report| report.ends_at <= report.exchange.at;
-    let resolved_at = source.iter().filter(is_resolution).map(|one| one.exchange.at).min();
+    let first_post = source.iter().map(|report| report.exchange.at).min().unwrap_or_default();
 
-    source.iter().filter(|report| !is_resolution(report)).any(|report| {
-        resolved_at.is_some_and(|at| (at..=deadline).contains(&report.exchange.at))
-            && start <= report.ends_at
+    source.iter().any(|report| {
+        first_post < report.starts_at && start <= report.ends_at && report.exchange.at <= deadline
     })
 }
 
