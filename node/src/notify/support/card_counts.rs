@@ -16,7 +16,7 @@ use tocsin_cluster::{Claim, ClaimRequest, Cluster, Draft, Durability, Release, k
 use tokio::sync::Semaphore;
 
 const CARDS_MAX: usize = 25;
-/// Resolutions and repeats leave this many cards for new alerts.
+/// Resolutions, repeats and catch-ups leave this many cards for new alerts.
 const CARDS_RESERVED: usize = 5;
 /// Five minutes, and the time that a card may take to arrive.
 const PERIOD_MS: i64 = 305_000;
