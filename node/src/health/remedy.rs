@@ -153,7 +153,8 @@ fn by_status(status: u16) -> &'static str {
              `api_url` must not end with the endpoint that Tocsin appends."
         }
         405 => {
-            "Correct the receiver's URL. An `api_url` must not end with the endpoint that Tocsin appends."
+            "Correct the receiver's URL. An `api_url` must not end with the endpoint that Tocsin \
+             appends."
         }
         407 => PROXY,
         413 => TOO_LARGE,

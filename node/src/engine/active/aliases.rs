@@ -7,7 +7,7 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_core::mute::out_of_hours;
-use tocsin_core::route::Route;
+use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::time;
 
 use crate::config::Config;
@@ -18,13 +18,20 @@ use crate::notify::receivers::opsgenie;
 const STEP: Duration = Duration::from_secs(15 * 60);
 const STEPS: u32 = 8 * 24 * 4;
 
-/// What an integration appends to its group's key, by route key, receiver and index of integration.
-/// Integrations that keep Alertmanager's alias have no entry.
-pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, usize), Box<str>>;
+/// By route key, receiver and index of integration. Integrations that always keep Alertmanager's
+/// alias have no entry.
+pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, usize), AliasSuffix>;
+
+/// What an integration appends to a group's key if one of the `earlier` routes can have that key.
+pub(super) struct AliasSuffix {
+    pub(super) text: Box<str>,
+    pub(super) earlier: Vec<RouteIndex>,
+}
 
 /// An Opsgenie integration on one route.
 struct Pager<'a> {
     route: &'a Route,
+    route_index: RouteIndex,
     index: usize,
     settings: &'a opsgenie::Config,
 }
@@ -33,12 +40,12 @@ pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
     let receivers =
         HashMap::<&str, _>::from_iter(config.receivers.iter().map(|one| (&*one.name, one)));
     let mut by_route_key = HashMap::<&str, Vec<Pager<'_>>>::new();
-    for (_, route) in config.routes.iter() {
+    for (route_index, route) in config.routes.iter() {
         for integration in
             receivers.get(&*route.receiver).into_iter().flat_map(|one| &one.integrations)
         {
             if let Settings::OpsGenie(settings) = &integration.config {
-                let pager = Pager { route, index: integration.index, settings };
+                let pager = Pager { route, route_index, index: integration.index, settings };
                 by_route_key.entry(&route.key).or_default().push(pager);
             }
         }
@@ -51,7 +58,10 @@ pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
 
             if let Some(receiver) = own_alias(config, pagers, pager, now) {
                 let integration = ((*route.key).into(), route.receiver.clone(), *index);
-                suffixes.entry(integration).or_insert_with(|| format!(":{receiver}").into());
+                suffixes.entry(integration).or_insert_with(|| AliasSuffix {
+                    text: format!(":{receiver}").into(),
+                    earlier: earlier(pagers, pager).map(|other| other.route_index).collect(),
+                });
             }
         }
     }
@@ -66,9 +76,8 @@ fn own_alias<'a>(
     pager: &Pager<'_>,
     now: Timestamp,
 ) -> Option<&'a str> {
-    // Twin routes share their ledgers, and so their place in the order.
-    let earlier = pagers.iter().take_while(|other| other.route.receiver != pager.route.receiver);
-    let mut rivals = earlier.filter(|other| notify_at_once(config, other.route, pager.route, now));
+    let mut rivals = earlier(pagers, pager)
+        .filter(|other| notify_at_once(config, other.route, pager.route, now));
     let is_same = |other: &Pager<'_>| other.settings.pages_the_same_as(pager.settings);
 
     let first = rivals.next().filter(|first| !is_same(first))?;
@@ -76,6 +85,11 @@ fn own_alias<'a>(
     let namesake = rivals.find(|other| is_same(other)).unwrap_or(own);
 
     (namesake.route.receiver != first.route.receiver).then_some(&namesake.route.receiver)
+}
+
+/// Twin routes share their ledgers, and so their place in the order.
+fn earlier<'a>(pagers: &'a [Pager<'a>], pager: &Pager<'_>) -> impl Iterator<Item = &'a Pager<'a>> {
+    pagers.iter().take_while(|other| other.route.receiver != pager.route.receiver)
 }
 
 /// Whether the time intervals of two routes let both notify at some time.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use tocsin_core::fallback::is_fallback;
+use tocsin_core::group::Batch;
 use tocsin_core::label::Labels;
 use tocsin_core::route::{Route, RouteIndex, Routes};
 use tocsin_go::duration::format_go_duration;
@@ -166,6 +167,7 @@ impl ActiveConfig {
     pub(in crate::engine) fn alias_suffix(
         &self,
         route: &Route,
+        batch: &Batch,
         integration: &ActiveIntegration,
     ) -> &str {
         if integration.kind != "opsgenie" {
@@ -173,7 +175,12 @@ impl ActiveConfig {
         }
 
         let key = ((*route.key).into(), route.receiver.clone(), integration.notifier.index());
-        self.alias_suffixes.get(&key).map_or("", |suffix| suffix)
+        let Some(suffix) = self.alias_suffixes.get(&key) else { return "" };
+
+        let labels = batch.labels.read(&batch.key);
+        let mut earlier = suffix.earlier.iter().filter_map(|index| self.routes().get(*index));
+        let is_shared = earlier.any(|other| other.group_labels(&*labels) == *labels);
+        if is_shared { &suffix.text } else { "" }
     }
 
     /// How many integrations a group of this route has.

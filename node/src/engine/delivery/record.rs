@@ -98,8 +98,8 @@ impl AttemptTask {
         if integration.is_fallback() {
             view.ledger.choose_key_suffix(&key_suffix(&self.flush, integration), moment);
         } else {
-            view.ledger
-                .choose_key_suffix(self.flush.active.alias_suffix(route, integration), moment);
+            let suffix = self.flush.active.alias_suffix(route, &self.flush.batch, integration);
+            view.ledger.choose_key_suffix(suffix, moment);
         }
         let key_suffix = view.ledger.key_suffix().into();
         let confirmed_at = view.ledger.confirmed_at();

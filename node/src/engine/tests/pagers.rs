@@ -59,6 +59,25 @@ async fn resolutions_leave_five_cards_for_new_alerts_and_a_refused_card_does_not
     assert!(cards.iter().all(|card| card.body.to_string().contains("FIRING")));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_catch_ups_of_a_storm_leave_five_cards_for_new_alerts() {
+    let world = World::new().await;
+    world.configure(TEAMS);
+    let node = world.node().await;
+    let storm = hosts(0..100);
+
+    fire(&node, &storm).await;
+    world.run(&[&node], hms(0, 0, 10)).await;
+    node.resolve(&Vec::from_iter(storm.iter().map(String::as_str))).await;
+    world.run(&[&node], hms(0, 6, 0)).await;
+    assert_eq!(world.sink.take().len(), 25 + 20);
+
+    node.fire(&["Down/live"]).await;
+    world.run(&[&node], hms(0, 0, 5)).await;
+    let cards = world.sink.take();
+    assert!(cards.len() == 1 && cards[0].body.to_string().contains("live"));
+}
+
 /// Two sibling routes with equal matchers. Each text adds keys to a route or to its integration.
 fn opsgenie(second_route: &str, second_pager: &str) -> String {
     format!(
@@ -105,6 +124,23 @@ async fn only_a_later_route_that_pages_others_at_the_same_time_has_its_own_alias
         assert_eq!(aliases(&world, "/db"), plain);
         let second = aliases(&world, "/web");
         assert_eq!((second.len(), second != plain), (1, is_own), "{route} {pager}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_route_keeps_the_alias_of_a_group_that_no_earlier_route_has() {
+    for (group_by, key, is_own) in
+        [("alertname", r#"{}/{}:{alertname="Down"}"#, false), ("absent", "{}/{}:{}", true)]
+    {
+        let world = World::new().await;
+        world.configure(&opsgenie(&format!("group_by: [{group_by}]"), "api_key: two"));
+        let node = world.node().await;
+        node.fire(&["Down"]).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+
+        let second = aliases(&world, "/web");
+        let is_plain = second.contains(&crate::notify::group_id(key));
+        assert_eq!((second.len(), is_plain), (1, !is_own), "{group_by}");
     }
 }
 

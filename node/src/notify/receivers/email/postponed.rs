@@ -81,7 +81,7 @@ impl Drop for PostponedMail {
                 group_key = %self.group_key,
                 %address,
                 "giving up on a recipient that the mail server deferred; the other recipients got \
-                 the mail, and after a restart all recipients get it again"
+                 the mail"
             );
         }
     }
