@@ -3,7 +3,7 @@
 use tocsin_core::alert::AlertInput;
 use tocsin_core::sender::Sender;
 
-use super::world::{TestNode, World, at, hms, input, post_from};
+use super::world::{TestNode, World, at, hms, input, input_from, post_from};
 use crate::engine::ApiVersion;
 use crate::options::Options;
 
@@ -89,12 +89,13 @@ async fn an_alert_that_has_arrived_under_its_own_labels_does_not_count_as_relabe
     }
     world.run(&[&node], hms(0, 1, 40)).await;
 
-    // The other replica's posts have waited in its queue.
-    let resolution = ("Down/a", 600, 700);
-    minute(&world, &node, &[("Down/a", 600, 900), resolution]).await;
-    five_minutes(&world, &node, &[resolution]).await;
+    // The other replica's posts have waited in its queue, and arrive together.
+    let queued = [900, 700].map(|end| input_from(Sender::Evaluator, "Down/a", 600, Some(end)));
+    node.handle.post_alerts(ApiVersion::V2, queued.into()).await;
+    minute(&world, &node, &[]).await;
+    five_minutes(&world, &node, &[("Down/a", 600, 700)]).await;
 
-    assert_eq!(world.heard(), ["780 /pager: firing Down/a", "780 /pager: resolved Down/a!"]);
+    assert_eq!(world.heard(), ["781 /pager: firing Down/a", "781 /pager: resolved Down/a!"]);
 }
 
 #[tokio::test(start_paused = true)]

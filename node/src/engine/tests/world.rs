@@ -375,8 +375,12 @@ pub(super) async fn post_from(
     start: i64,
     end: Option<i64>,
 ) {
-    let alert = AlertInput { ends_at: end.map(at), sender, ..input(alert, at(start)) };
-    node.handle.post_alerts(ApiVersion::V2, vec![alert]).await;
+    node.handle.post_alerts(ApiVersion::V2, vec![input_from(sender, alert, start, end)]).await;
+}
+
+/// What [`post_from`] posts.
+pub(super) fn input_from(sender: Sender, alert: &str, start: i64, end: Option<i64>) -> AlertInput {
+    AlertInput { ends_at: end.map(at), sender, ..input(alert, at(start)) }
 }
 
 /// Hours, minutes, seconds.

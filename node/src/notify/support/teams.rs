@@ -12,7 +12,6 @@ use super::json;
 use crate::client::{Answer, Client, Request};
 use crate::config_reader::http::Source;
 use crate::message::cut::{TextLimit, json_bytes};
-use crate::message::{ALREADY_RESOLVED, Alert, AlertStatus};
 use crate::notify::{FailureReason, SendError, Sent};
 
 /// For all texts of a card, which may have about 28 KB. Parts of Teams count UTF-16, and a workflow answers 202 before it looks,
@@ -75,12 +74,9 @@ async fn send_to_workflow(
 ) -> Result<Answer, SendError> {
     let cards = &call.parts.card_counts;
     let workflow = hash(url.as_str());
-    let is_live = |alert: &Alert| {
-        alert.status == AlertStatus::Firing && !alert.annotations.has(ALREADY_RESOLVED)
-    };
     let is_news =
         [Reason::First, Reason::NewAlerts].map(Reason::as_str).contains(&call.batch.reason)
-            && call.batch.alerts.iter().any(is_live);
+            && call.data.is_live();
 
     call.commit()?;
     if !cards.take(&workflow, is_news, call.now).await {
