@@ -27,6 +27,15 @@ pub struct GroupState<'a> {
 }
 
 impl GroupState<'_> {
+    /// Whether every node finds the alert muted, and the alert is not merely waiting.
+    pub(crate) fn is_surely_muted(&self, member: &MemberState) -> bool {
+        match member.mute {
+            None | Some(MuteCause::Waiting) => false,
+            Some(MuteCause::Moved | MuteCause::Inhibited) => self.differs_since.is_none(),
+            Some(MuteCause::Silenced | MuteCause::Acknowledged) => true,
+        }
+    }
+
     /// The hashes of the wanted members, in their order.
     pub fn hashes(&self, is_wanted: impl Fn(&MemberState) -> bool) -> Vec<AlertHash> {
         self.members.iter().filter(|member| is_wanted(member)).map(|member| member.hash).collect()

@@ -37,12 +37,10 @@ impl Ledger {
             }
         }
 
-        let keeps_incident = |member: &MemberState| {
-            member.status == Status::Firing
-                && !renewed.contains(&member.hash)
-                && self.may_be_in_incident(member.hash)
+        let is_over = |member: &MemberState| {
+            member.status != Status::Firing || renewed.contains(&member.hash)
         };
-        if !renewed.is_empty() && !group.members.iter().any(keeps_incident) {
+        if !renewed.is_empty() && self.is_incident_over(group, is_over) {
             self.outdate_incident();
         }
     }
@@ -69,17 +67,28 @@ impl Ledger {
                 || expired_at.is_some_and(|at| self.had_flush(*at, before_this_flush, policy))
         };
         let is_new = |hash| !self.knows(hash) && !self.owes(hash);
-        let mut incident =
-            group.members.iter().filter(|member| self.may_be_in_incident(member.hash)).peekable();
 
         if can_close
-            && incident.peek().is_some()
-            && incident.all(was_over)
+            && group.members.iter().any(|member| self.may_be_in_incident(member.hash))
+            && self.is_incident_over(group, was_over)
             && arriving.into_iter().any(is_new)
             && !self.awaits_resends(group)
         {
             self.outdate_incident();
         }
+    }
+
+    /// Whether the ends of these alerts would have closed the incident. An unmuted end does so even
+    /// if muted alerts still fire.
+    fn is_incident_over(
+        &self,
+        group: &GroupState<'_>,
+        is_over: impl Fn(&MemberState) -> bool,
+    ) -> bool {
+        let incident = || group.members.iter().filter(|one| self.may_be_in_incident(one.hash));
+        let closes_muted = incident().any(|member| member.mute.is_none() && is_over(member));
+
+        incident().all(|member| is_over(member) || (closes_muted && group.is_surely_muted(member)))
     }
 
     /// Whether a flush was due between those times, at the pace of the ledger's last tick.

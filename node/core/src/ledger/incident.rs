@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::{Failure, Ledger, Moment, Row};
 use crate::label::AlertHash;
 use crate::nflog::Reason;
-use crate::notification::{GroupState, MemberState, MuteCause, Policy, Scope};
+use crate::notification::{GroupState, MemberState, Policy, Scope};
 
 impl Ledger {
     /// Closes an incident that only muted alerts keep open, as Alertmanager does. `resolved` names
@@ -24,14 +24,8 @@ impl Ledger {
         }
 
         let Some(opened) = self.incident_opened() else { return };
-        let may_be_live = |member: &MemberState| {
-            let may_be_unmuted = match member.mute {
-                None | Some(MuteCause::Waiting) => true,
-                Some(MuteCause::Moved | MuteCause::Inhibited) => group.differs_since.is_some(),
-                Some(MuteCause::Silenced | MuteCause::Acknowledged) => false,
-            };
-            may_be_unmuted && !member.is_resolved()
-        };
+        let may_be_live =
+            |member: &MemberState| !group.is_surely_muted(member) && !member.is_resolved();
         if group.members.iter().any(may_be_live)
             || self.awaits_resends(group)
             || self.is_served(group, policy)

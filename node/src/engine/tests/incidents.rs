@@ -71,6 +71,25 @@ async fn an_incident_of_held_alerts_is_closed_before_a_new_alert_pages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_muted_alert_beside_a_held_one_swallows_no_page() {
+    for next in ["Down/a", "Down/c"] {
+        let (world, node) = notified(120).await;
+        node.fire(&["Down/b"]).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+        acknowledge(&node, &["Down", "b"]).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+        assert_eq!(heard(&world), ["90 firing Down/a Down/b"]);
+
+        post_from(&node, Sender::Script, next, 159, Some(9000)).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+        assert_eq!(
+            heard(&world),
+            ["190 resolved Down/a!".to_owned(), format!("190 firing {next}")]
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_held_alert_that_is_resent_keeps_its_incident() {
     let (world, node) = notified(60).await;
     world.run(&[&node], hms(0, 1, 0)).await;

@@ -1,5 +1,5 @@
 //! An alert that has expired and fired anew would page nobody within its old incident, so that
-//! incident is closed first, unless another of its alerts still fires.
+//! incident is closed first, unless another of its alerts still fires unmuted.
 
 use super::Stream;
 use super::alerts::Report;
@@ -12,7 +12,9 @@ impl Stream<'_> {
     pub(super) fn may_close_for_gap(&self, request: &Request, last_live: Option<&Request>) -> bool {
         let since = last_live.map_or(0, |last| self.delivery.rendered_from(last.at));
         let still_fires = |alert: &usize| {
-            self.alerts.get(alert).is_some_and(|facts| facts.firing.covers(since, request.at))
+            self.alerts
+                .get(alert)
+                .is_some_and(|facts| facts.firing.and(&facts.unmuted).covers(since, request.at))
         };
         let has_gap = |alert: &usize| self.may_end_gap(*alert, since, request.at);
 

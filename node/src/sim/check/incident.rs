@@ -91,7 +91,11 @@ impl Stream<'_> {
         let since = last_live.map_or(0, |last| self.delivery.rendered_from(last.at));
         let listed = last_live.iter().flat_map(|last| &last.firing);
         let facts = listed.filter_map(|alert| self.alerts.get(alert));
-        let in_use = facts.fold(Spans::default(), |any, facts| any.or(&facts.firing));
+
+        // A muted alert keeps the incident only while no other listed alert has ended.
+        let has_ended = facts.clone().fold(Spans::default(), |any, one| any.or(&one.firing.not()));
+        let keeps = |facts: &AlertFacts| facts.firing.and(&facts.unmuted.or(&has_ended.not()));
+        let in_use = facts.fold(Spans::default(), |any, facts| any.or(&keeps(facts)));
 
         // Without a hold, a mute or a delay, the ordinary resolution has closed the incident.
         let is_settled = |facts: &AlertFacts| facts.resolved.or(&facts.unreported.not());
