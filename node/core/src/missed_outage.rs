@@ -71,10 +71,10 @@ impl MissedOutage {
         {
             return Some(Self::posted(post, now));
         }
-        known.map(|known| known.after_further(post, now))
+        Some(known?.after_further(post, stored?, now))
     }
 
-    fn after_further(self, post: &Times, now: Timestamp) -> Self {
+    fn after_further(self, post: &Times, stored: &Times, now: Timestamp) -> Self {
         if self.stage != Stage::Posted {
             return self;
         }
@@ -83,7 +83,12 @@ impl MissedOutage {
         let is_resent = (post.starts_at, post.ends_at) == (start, end)
             && time::add(self.arrived_at.get(), RESEND_MIN) <= now;
 
-        if is_resent {
+        // Replicas post at the same moment to different nodes, and only the last write stays. The
+        // resend of the replica with the later end must therefore count too.
+        let is_resent_by_replica =
+            post.ends_at == stored.ends_at && time::add(stored.updated_at, RESEND_MIN) <= now;
+
+        if is_resent || is_resent_by_replica {
             Self { stage: Stage::Resent, ..self }
         } else if start < post.ends_at && post.ends_at < end {
             Self::posted(post, now)

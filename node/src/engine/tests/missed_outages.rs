@@ -194,6 +194,19 @@ async fn two_replicas_with_different_times_cause_one_catch_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_resend_of_either_replica_counts() {
+    let replicas = [("Down", 500, 545), ("Down", 505, 550)];
+
+    for resent in replicas {
+        let (world, node) = start(|_| {}).await;
+        minute(&world, &node, &replicas).await;
+        minute(&world, &node, &[resent]).await;
+
+        assert_eq!(world.heard().len(), 2, "{resent:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn in_a_notified_group_only_an_outage_across_a_flush_is_caught_up() {
     let (world, node) = start(|_| {}).await;
     minute(&world, &node, &[("Down/lasting", 600, 9000)]).await;
