@@ -15,18 +15,22 @@ use crate::time;
 impl Ledger {
     /// These alerts have expired and fired anew. That is news if a flush was due in between,
     /// although the flush may have found the alert held, or may never have run.
+    ///
+    /// Each gap comes with its alert's start. A message since then has reported the new outage, and
+    /// the gap stems from a node that has returned with an old record.
     pub fn note_gaps(
         &mut self,
-        gaps: &[(AlertHash, Gap)],
+        gaps: &[(AlertHash, Gap, Timestamp)],
         group: &GroupState<'_>,
         policy: &Policy,
         moment: Moment,
     ) {
         let mut renewed = HashSet::new();
-        for (hash, gap) in gaps {
+        for (hash, gap, starts_at) in gaps {
             let is_older = |row: &Row| {
                 (row.is_known() || row.is_open())
                     && row.opened.max(row.episode) < Moment::at(gap.posted_at)
+                    && row.opened < Moment::at(*starts_at)
             };
 
             if self.rows.get(hash).is_some_and(is_older)

@@ -109,8 +109,8 @@ pub(super) struct FlushResult {
     pub(super) has_waited: bool,
     /// The hashes of members that were acknowledged, each with the end of that.
     pub(super) unacknowledged: Vec<(AlertHash, Timestamp)>,
-    /// The hashes of members that have expired and fired anew.
-    pub(super) gaps: Vec<(AlertHash, Gap)>,
+    /// The hashes of members that have expired and fired anew, each with its start.
+    pub(super) gaps: Vec<(AlertHash, Gap, Timestamp)>,
     /// The members that are held or resolved without a resolution, each with its `endsAt`.
     pub(super) expiries: HashMap<AlertHash, Timestamp>,
     /// Those of the `fresh_resolutions` that began to fire after the previous flush, each with the
@@ -222,7 +222,10 @@ impl Flush {
 
                 let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
                 evaluation.found.unacknowledged.extend(unacknowledged);
-                evaluation.found.gaps.extend(times.continuity.gap.map(|gap| (hash, gap)));
+                evaluation
+                    .found
+                    .gaps
+                    .extend(times.continuity.gap.map(|gap| (hash, gap, times.starts_at)));
 
                 let is_fresh = times.updated_at.max(times.ends_at) >= previous_tick;
                 if is_own && is_fresh && state.is_resolved() && state.mute.is_none() {

@@ -90,6 +90,20 @@ async fn a_muted_alert_beside_a_held_one_swallows_no_page() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gap_is_no_news_if_a_message_has_listed_the_alert_since_its_new_start() {
+    let (world, node) = notified(100).await;
+    post_from(&node, Sender::Script, "Down/b", 40, Some(9000)).await;
+    world.run(&[&node], hms(0, 2, 0)).await;
+    node.resolve(&["Down/b"]).await;
+    world.run(&[&node], hms(0, 2, 0)).await;
+    assert_eq!(heard(&world), ["90 firing Down/a Down/b", "210 firing Down/a Down/b!"]);
+
+    post_from(&node, Sender::Script, "Down/a", 120, Some(9000)).await;
+    world.run(&[&node], hms(0, 2, 0)).await;
+    assert_eq!(heard(&world), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_held_alert_that_is_resent_keeps_its_incident() {
     let (world, node) = notified(60).await;
     world.run(&[&node], hms(0, 1, 0)).await;

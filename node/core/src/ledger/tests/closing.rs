@@ -127,7 +127,7 @@ fn an_alert_that_fires_anew_is_notified_once_if_a_flush_was_due_in_its_gap() {
 
         let reasons = [3, 4].map(|look| {
             let members = [firing(0)];
-            let gaps = [(AlertHash(0), gap)];
+            let gaps = [(AlertHash(0), gap, gap.posted_at)];
             ledger.note_gaps(&gaps, &group(look, &members), &pager(), moment(look, 0));
             let (messages, _) = flush(&mut ledger, look, &members, &pager(), Delivery::Arrives);
             Vec::from_iter(messages.iter().map(|content| content.reason))
