@@ -18,9 +18,12 @@ use crate::notify::receivers::opsgenie;
 const STEP: Duration = Duration::from_secs(15 * 60);
 const STEPS: u32 = 8 * 24 * 4;
 
-/// By route key, receiver and index of integration. Integrations that always keep Alertmanager's
-/// alias have no entry.
-pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, usize), AliasSuffix>;
+/// By route key, receiver and position. Integrations that always keep Alertmanager's alias have no
+/// entry.
+pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, Position), AliasSuffix>;
+
+/// The kind of an integration, and its index among those of that kind.
+type Position = (&'static str, usize);
 
 /// What an integration appends to a group's key if one of the `earlier` routes can have that key.
 pub(super) struct AliasSuffix {
@@ -32,7 +35,7 @@ pub(super) struct AliasSuffix {
 struct Pager<'a> {
     route: &'a Route,
     route_index: RouteIndex,
-    index: usize,
+    position: Position,
     settings: &'a opsgenie::Config,
 }
 
@@ -45,7 +48,12 @@ pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
             receivers.get(&*route.receiver).into_iter().flat_map(|one| &one.integrations)
         {
             if let Settings::OpsGenie(settings) = &integration.config {
-                let pager = Pager { route, route_index, index: integration.index, settings };
+                let pager = Pager {
+                    route,
+                    route_index,
+                    position: (integration.kind, integration.index),
+                    settings,
+                };
                 by_route_key.entry(&route.key).or_default().push(pager);
             }
         }
@@ -54,10 +62,10 @@ pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
     let mut suffixes = AliasSuffixes::new();
     for pagers in by_route_key.values().filter(|pagers| pagers.len() > 1) {
         for pager in pagers {
-            let Pager { route, index, .. } = pager;
+            let Pager { route, position, .. } = pager;
 
             if let Some(receiver) = own_alias(config, pagers, pager, now) {
-                let integration = ((*route.key).into(), route.receiver.clone(), *index);
+                let integration = ((*route.key).into(), route.receiver.clone(), *position);
                 suffixes.entry(integration).or_insert_with(|| AliasSuffix {
                     text: format!(":{receiver}").into(),
                     earlier: earlier(pagers, pager).map(|other| other.route_index).collect(),

@@ -170,11 +170,8 @@ impl ActiveConfig {
         batch: &Batch,
         integration: &ActiveIntegration,
     ) -> &str {
-        if integration.kind != "opsgenie" {
-            return "";
-        }
-
-        let key = ((*route.key).into(), route.receiver.clone(), integration.notifier.index());
+        let position = (integration.kind, integration.notifier.index());
+        let key = ((*route.key).into(), route.receiver.clone(), position);
         let Some(suffix) = self.alias_suffixes.get(&key) else { return "" };
 
         let labels = batch.labels.read(&batch.key);
