@@ -38,11 +38,11 @@ fn reload(port: u16) -> u16 {
 fn a_secret_file_without_a_url_is_reported_until_it_is_corrected() {
     let pager = Sink::start();
     let mut site = Site::new(1);
-    site.write("pager.url", "CHANGE-ME-4711");
+    site.write("pager.url", "CHANGE-ME-xyzzy");
     let port = start(&mut site, &config("webhook_configs: [{url_file: pager.url}]"), &[]);
 
     site.wait_for(&[&url(port)], |report| {
-        assert!(!report.to_string().contains("4711"));
+        assert!(!report.to_string().contains("xyzzy"));
         has(report, "receiver_unusable", "url_file: parse URL")
     });
     site.write("pager.url", &pager.url());
