@@ -1,7 +1,4 @@
 # lb.yml for three nodes, with the settings that HAProxy guides commonly recommend.
-global:
-  maxconn: 4096
-
 frontends:
   - name: alertmanager_frontend
     bind: ["*:9093"]

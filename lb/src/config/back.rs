@@ -6,6 +6,7 @@ use std::time::Duration;
 use tocsin_service::yaml::Field;
 
 use super::keys::Keys;
+use super::memory;
 use super::read::namesakes;
 use super::show::Tree;
 use super::{CheckOptions, Observe, ObserveMode, OnError, ServerOptions, Timeouts};
@@ -64,7 +65,7 @@ impl BackendOptions {
                 mode: AlertMode::Auto,
                 try_timeout: Duration::from_millis(2500),
                 deadline: Duration::from_secs(9),
-                memory: 256 << 20,
+                memory: memory::default_alerts_bytes(),
             },
             check: CheckOptions::default(),
             viewer_credentials_file: None,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::keys::Keys;
+use super::memory;
 
 /// Short, because the ports are closed until a restarted process binds them. A post of alerts can
 /// still time out at one server and succeed at the next.
@@ -41,7 +42,7 @@ pub struct Global {
 impl Default for Global {
     fn default() -> Self {
         Global {
-            maxconn: 4096,
+            maxconn: memory::default_maxconn(),
             threads: 0,
             daemon: false,
             pid_file: None,

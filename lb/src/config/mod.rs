@@ -8,6 +8,7 @@ mod front;
 mod global;
 mod keys;
 mod log;
+mod memory;
 mod read;
 mod server;
 mod show;
