@@ -15,7 +15,7 @@ use std::{
 };
 
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf},
     sync::Notify,
     time::Instant,
 };
@@ -28,6 +28,10 @@ const ANSWERING: u8 = 2;
 
 /// In place of a time: none.
 const NEVER: u64 = u64::MAX;
+
+/// hyper doubles its buffer after each read that fills it, and an idle connection keeps the size.
+/// Reads of this size stop the growth at 16 KiB. `max_buf_size` would also limit the headers.
+const READ_MAX_BYTES: u64 = (16 << 10) - 1;
 
 /// Shared by the connection's task, its stream, its service and the bodies of its answers.
 #[derive(Debug)]
@@ -156,7 +160,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let result = Pin::new(&mut self.stream).poll_read(context, buffer);
+        let mut limited = (&mut self.stream).take(READ_MAX_BYTES);
+        let result = Pin::new(&mut limited).poll_read(context, buffer);
         if buffer.filled().len() > before {
             self.activity.moved(true);
         }
@@ -199,5 +204,19 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn no_read_fills_a_buffer_of_16_kib() {
+        let activity = Arc::new(Activity::new(&Limits::default()));
+        let mut stream = Watched { stream: tokio::io::repeat(0), activity };
+
+        let read = stream.read(&mut vec![0; 64 << 10]).await.unwrap();
+        assert!((8 << 10..16 << 10).contains(&read), "{read}");
     }
 }
