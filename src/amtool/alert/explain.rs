@@ -3,6 +3,7 @@
 //! A node states the delivery itself. For Alertmanager and older nodes, the command derives what it
 //! can from the configuration.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use tocsin_core::label::Labels;
@@ -17,10 +18,12 @@ use super::acknowledged::is_acknowledgement;
 use super::deliveries::Deliveries;
 use super::double::Doubles;
 use super::history::Histories;
+use super::index::indexed;
+use super::missed_route::MissedRoutes;
 use super::near_miss::near_misses;
 use super::query::States;
 use super::timeline::Timelines;
-use super::{measured_label, missed_route, skipped_parent};
+use super::{measured_label, skipped_parent};
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
 use crate::amtool::config::routes;
@@ -70,6 +73,15 @@ pub(in crate::amtool) async fn run(
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
     let deliveries = Deliveries::find(&client, &filters).await?;
     let doubles = Doubles::find(&client, &alerts).await?;
+
+    let members = groups.iter().flat_map(|group| {
+        group.alerts.iter().map(move |member| (&*member.fingerprint, (group, member)))
+    });
+    let members = indexed(members);
+    let upcoming = indexed(upcoming.iter().map(|one| (&*one.fingerprint, one)));
+    let others = HashMap::from_iter(others.iter().map(|other| (&*other.fingerprint, other)));
+    let mut missed_routes = MissedRoutes::new(&config.routes);
+
     let mut text = String::new();
     for (place, alert) in alerts.iter().enumerate() {
         if !text.is_empty() {
@@ -78,19 +90,19 @@ pub(in crate::amtool) async fn run(
         text.push_str(&head(alert, &deliveries, context));
         text.push_str(&paths(alert, &config, (&deliveries, &histories, &timelines), context));
         text.push_str(&skipped_parent::lines(&config, &labels(alert)));
-        text.push_str(&held(alert, &groups));
+        text.push_str(&held(members.get(&*alert.fingerprint).map_or(&[], Vec::as_slice)));
         text.push_str(&hindrances(alert, &others, &client, context).await);
         if place < NEAR_MISSES_MAX {
             text.extend(doubles.line(&labels(alert)));
 
             let annotations = alert.annotations.iter().collect();
-            text.push_str(&missed_route::lines(&config.routes, &labels(alert), &annotations));
+            text.push_str(&missed_routes.lines(&labels(alert), &annotations));
         }
         if alert.status.inhibited_by.is_empty() && place < NEAR_MISSES_MAX {
             let misses = near_misses(&config.inhibit, &labels(alert), &sources);
             text.extend(misses.iter().map(|line| format!("  {line}\n")));
         }
-        for one in upcoming.iter().filter(|one| one.fingerprint == alert.fingerprint) {
+        for one in upcoming.get(&*alert.fingerprint).into_iter().flatten() {
             let wait = span(since(one.at.at(), context.now()));
             let receiver = &one.receiver;
             // A String takes everything.
@@ -210,12 +222,10 @@ fn derived_state(route: &Route, config: &Config, context: &Context<'_>) -> Strin
     }
 }
 
-/// The groups that hold the alert now.
-fn held(alert: &Alert, groups: &[Group]) -> String {
+/// The groups that hold an alert now, each with its copy of the alert.
+fn held(groups: &[(&Group, &Alert)]) -> String {
     let mut text = String::new();
-    for group in groups {
-        let mut same = group.alerts.iter().filter(|other| other.fingerprint == alert.fingerprint);
-        let Some(member) = same.next() else { continue };
+    for (group, member) in groups {
         let _ = writeln!(
             text,
             "  in group {{{}}} of receiver {}, matching alerts in it: {}",
@@ -233,7 +243,7 @@ fn held(alert: &Alert, groups: &[Group]) -> String {
 /// Silences and inhibiting alerts.
 async fn hindrances(
     alert: &Alert,
-    others: &[Alert],
+    others: &HashMap<&str, &Alert>,
     client: &Client,
     context: &Context<'_>,
 ) -> String {
@@ -260,7 +270,7 @@ async fn hindrances(
         };
     }
     for fingerprint in &alert.status.inhibited_by {
-        let source = others.iter().find(|other| other.fingerprint == *fingerprint);
+        let source = others.get(&**fingerprint);
         let source = source.map_or_else(String::new, |source| shown(&source.labels));
         let _ = writeln!(text, "  inhibited by alert {source} ({fingerprint})");
     }

@@ -1,5 +1,6 @@
 //! Who was notified of a group, from the history that a node of Tocsin keeps; upstream's servers keep none.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use tocsin_core::history::{DRY_RUN, FIRST_KEPT};
@@ -7,13 +8,14 @@ use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::nflog::integration_name;
 
+use super::index::indexed;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::wire::{Attempt, History};
 
-/// What the server remembers; `None` when it keeps no history.
-pub(super) struct Histories(Option<Vec<History>>);
+/// What the server remembers, by group key; `None` when it keeps no history.
+pub(super) struct Histories(Option<HashMap<String, Vec<History>>>);
 
 impl Histories {
     /// Asks for at least the groups with these labels.
@@ -22,7 +24,9 @@ impl Histories {
     pub(super) async fn ask(client: &Client, groups: &[Labels]) -> Result<Self, Failure> {
         let matchers = common(groups);
         let query: Vec<(&str, &str)> = matchers.iter().map(|text| ("filter", &**text)).collect();
-        client.find("/history", &query).await.map(Self)
+        let found: Option<Vec<History>> = client.find("/history", &query).await?;
+
+        Ok(Self(found.map(|all| indexed(all.into_iter().map(|one| (one.group_key.clone(), one))))))
     }
 
     /// Whether the server keeps a history.
@@ -34,8 +38,8 @@ impl Histories {
     pub(super) fn lines(&self, group_key: &str, receiver: &str, context: &Context<'_>) -> String {
         let Some(all) = &self.0 else { return String::new() };
         let mut text = String::new();
-        let fits = |one: &&History| one.group_key == group_key && one.receiver == receiver;
-        for history in all.iter().filter(fits) {
+        let of_group = all.get(group_key).into_iter().flatten();
+        for history in of_group.filter(|one| one.receiver == receiver) {
             let by = integration_name(&history.integration, history.index);
             let gap = if history.dropped == 0 { 0 } else { FIRST_KEPT.min(history.attempts.len()) };
             let (first, last) = history.attempts.split_at(gap);

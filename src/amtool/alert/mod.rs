@@ -8,6 +8,7 @@ mod deliveries;
 mod double;
 pub(super) mod explain;
 mod history;
+mod index;
 mod measured_label;
 mod missed_route;
 mod near_miss;

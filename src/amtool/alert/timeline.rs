@@ -1,13 +1,14 @@
 //! What happened to alerts, those that are over included, from what a node of Tocsin remembers; upstream's servers
 //! remember nothing.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
 
 use tocsin_core::time;
 use tocsin_node::config::Config;
 
 use super::deliveries::Deliveries;
+use super::index::indexed;
 use super::measured_label::Episode;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
@@ -21,7 +22,11 @@ const ASKED_MAX: &str = "10000";
 const SHOWN_MAX: usize = 20;
 
 /// What the server remembers, the last changed first.
-pub(super) struct Timelines(Vec<Timeline>);
+pub(super) struct Timelines {
+    all: Vec<Timeline>,
+    /// Indexes into `all`, by fingerprint.
+    by_alert: HashMap<String, Vec<usize>>,
+}
 
 impl Timelines {
     /// Asks for the alerts that these matchers fit.
@@ -30,7 +35,10 @@ impl Timelines {
     pub(super) async fn find(client: &Client, matchers: &[String]) -> Result<Self, Failure> {
         let mut query: Vec<_> = matchers.iter().map(|text| ("filter", &**text)).collect();
         query.push(("limit", ASKED_MAX));
-        Ok(Self(client.find("/history/alerts", &query).await?.unwrap_or_default()))
+        let all: Vec<Timeline> = client.find("/history/alerts", &query).await?.unwrap_or_default();
+
+        let by_alert = indexed(all.iter().map(|one| one.fingerprint.clone()).zip(0..));
+        Ok(Self { all, by_alert })
     }
 
     /// What happened to an alert in that group.
@@ -40,17 +48,20 @@ impl Timelines {
         (group_key, receiver): (&str, &str),
         context: &Context<'_>,
     ) -> String {
-        let is_there = |timeline: &&Timeline| {
-            timeline.fingerprint == alert.fingerprint
-                && timeline.group_key == group_key
-                && timeline.receiver == receiver
-        };
-        self.0.iter().find(is_there).map_or_else(String::new, |timeline| lines(timeline, context))
+        let mut own = self
+            .by_alert
+            .get(&alert.fingerprint)
+            .into_iter()
+            .flatten()
+            .map(|index| &self.all[*index]);
+        let found = own.find(|one| one.group_key == group_key && one.receiver == receiver);
+
+        found.map_or_else(String::new, |timeline| lines(timeline, context))
     }
 
     /// The timelines that [`Timelines::of_ended`] prints.
     pub(super) fn shown(&self) -> impl Iterator<Item = &Timeline> {
-        self.0.iter().take(SHOWN_MAX)
+        self.all.iter().take(SHOWN_MAX)
     }
 
     /// What happened to the alerts, none of which fires.
@@ -75,7 +86,7 @@ impl Timelines {
             text.extend(unwanted_resolution(timeline, config));
             before = &timeline.fingerprint;
         }
-        if self.0.len() > SHOWN_MAX {
+        if self.all.len() > SHOWN_MAX {
             let _ = writeln!(text, "more alerts match; add matchers to narrow the list");
         }
         text
@@ -84,7 +95,7 @@ impl Timelines {
     /// How many alerts are not among these.
     pub(super) fn count_others(&self, firing: &[Alert]) -> usize {
         let firing = HashSet::<_>::from_iter(firing.iter().map(|alert| &alert.fingerprint));
-        let all = HashSet::from_iter(self.0.iter().map(|timeline| &timeline.fingerprint));
+        let all = HashSet::from_iter(self.all.iter().map(|timeline| &timeline.fingerprint));
 
         all.difference(&firing).count()
     }
@@ -94,7 +105,7 @@ impl Timelines {
         let mut seen = HashSet::new();
         let mut episodes = Vec::new();
 
-        for timeline in &self.0 {
+        for timeline in &self.all {
             let mut fired_at = None;
             for event in &timeline.events {
                 if event.text.starts_with("fired") {
