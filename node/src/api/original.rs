@@ -20,15 +20,13 @@ pub fn for_all_versions(original: &str) -> String {
     let mut lines: Vec<&str> = original.split_inclusive('\n').collect();
     let global = lines.iter().position(|line| *line == "route:\n").unwrap_or(0);
     for default in NEW_DEFAULTS {
-        let at = lines[..global.min(lines.len())]
-            .windows(default.len())
-            .position(|window| window == default);
+        let at = lines[..global].windows(default.len()).position(|window| window == default);
         if let Some(at) = at {
             leave_out(&mut lines, at, default.len());
         }
     }
     // Every receiver has its name as a label. Other labels stay, and older tools refuse them.
-    for at in (1..lines.len()).rev() {
+    for at in 1..lines.len() {
         let name = lines[at - 1].strip_prefix("- name: ");
         let label = lines.get(at + 1).and_then(|line| line.strip_prefix("    name: "));
         if lines[at] == "  labels:\n" && name.is_some() && name == label {
@@ -44,11 +42,11 @@ pub(super) fn fingerprint(config: &Config) -> u64 {
     *config.fingerprint.get_or_init(fingerprint)
 }
 
-/// Removes lines, unless further keys of the same mapping follow them.
-fn leave_out(lines: &mut Vec<&str>, at: usize, count: usize) {
+/// Empties lines, unless further keys of the same mapping follow them.
+fn leave_out(lines: &mut [&str], at: usize, count: usize) {
     let goes_on = lines.get(at + count).is_some_and(|line| line.starts_with("    "));
     if count == 1 || !goes_on {
-        lines.drain(at..at + count);
+        lines[at..at + count].fill("");
     }
 }
 
