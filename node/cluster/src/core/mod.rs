@@ -35,8 +35,8 @@ use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
 use crate::writes::wait::{Deadlines, Durability, FIRST_COPY_TIMEOUT, Outcome, Wait};
 
-/// Interval of the tick that detects silent members and stalls. Other timers fire with a tick.
-pub(crate) const TICK: Duration = Duration::from_millis(200);
+/// Interval of the tick that detects stalls. Other timers fire with a tick.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
 
 pub(crate) struct Core {
     pub(crate) options: Options,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tracing::warn;
 
+use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::{Core, TICK};
 use crate::members::view::MemberState;
@@ -41,6 +42,8 @@ pub(super) async fn watch(core: &Core) {
         core.counts.ticked(now);
         core.ticks.send_modify(|ticks| *ticks += 1);
 
-        core.cadence.next(TICK).await;
+        let timeout = lock(&core.members).next_timeout();
+        let until_timeout = timeout.map_or(TICK, |at| at.saturating_sub(mono::now()));
+        core.cadence.next_within(until_timeout, TICK).await;
     }
 }

@@ -284,6 +284,14 @@ impl Members {
         }
     }
 
+    /// When the first live peer becomes unreachable, unless it responds before.
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
+        let live = self.peers.values().filter(|peer| peer.state == MemberState::Live);
+        let last_heard = live.filter_map(|peer| peer.last_pong.min(peer.last_ping)).min()?;
+
+        Some(last_heard + self.unreachable_after)
+    }
+
     /// Updates all states to `now`; returns the changes.
     pub(crate) fn tick(&mut self, now: Duration) -> Vec<StatusChange> {
         let mut changes = std::mem::take(&mut self.restarted);

@@ -75,8 +75,8 @@ impl Traffic {
     }
 }
 
-/// Time without a tick that counts as a stall.
-const STALL: Duration = Duration::from_millis(1_200);
+/// Time without a tick that counts as a stall. Peers and the balancer give a node up only later.
+const STALL: Duration = Duration::from_secs(2);
 
 impl Counts {
     /// As in Alertmanager, its own counters are shown only with a network, and those of the TLS transport only with certificates.

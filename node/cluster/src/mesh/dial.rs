@@ -27,6 +27,8 @@ const CONNECT_TIME: Duration = Duration::from_millis(1_500);
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 /// Without Pong for this long a second connection is tried beside the first.
 const SILENCE: Duration = Duration::from_secs(2);
+/// The pause between two tries of that connection.
+const REPLACEMENT_PAUSE: Duration = Duration::from_millis(200);
 /// Pauses after the first failures. Two refusals in a row prove that no node listens.
 const REDIAL_MS: [u64; 5] = [100, 200, 500, 1_000, 2_000];
 
@@ -353,7 +355,7 @@ async fn replacement(
     };
 
     loop {
-        core.cadence.next_after(until_silent(), TICK).await;
+        core.cadence.next_within(until_silent().max(REPLACEMENT_PAUSE), TICK).await;
 
         let current = credential_loads(core, peer);
         let is_outdated = current != *loads;

@@ -40,8 +40,13 @@ impl Cadence {
         self.next_after(period / 2, period)
     }
 
+    /// As [`Cadence::next`], but for no longer than `most`.
+    pub fn next_within(self, most: Duration, period: Duration) -> Sleep {
+        sleep_until(self.next(period).deadline().min(Instant::now() + most))
+    }
+
     /// Sleeps for `least`, and then until the next multiple of `period`.
-    pub fn next_after(self, least: Duration, period: Duration) -> Sleep {
+    fn next_after(self, least: Duration, period: Duration) -> Sleep {
         let earliest = Instant::now() + least;
         let elapsed = earliest.duration_since(self.0).as_nanos();
         let into_period = elapsed.checked_rem(period.as_nanos()).unwrap_or(0);
