@@ -99,6 +99,7 @@ pub async fn run(
     let corrected = Arc::new(ClusterClock::new(Arc::clone(&machine)));
     let clock: Arc<dyn Clock> = Arc::clone(&corrected) as _;
 
+    let loaded_at = machine.now();
     let load = async {
         let files = engine::watched_files(&options).await;
         let clock = Arc::clone(&clock);
@@ -157,7 +158,7 @@ pub async fn run(
     ));
     let reloads = tokio::spawn(reload_on_signal(hangups, handle.clone()));
     let answering = tokio::spawn(handle.clone().answer_reloads());
-    let checking = tokio::spawn(handle.clone().check_files());
+    let checking = tokio::spawn(handle.clone().check_files(loaded_at));
     let web = async {
         match web.await {
             Ok(end) => end.map_err(NodeError::Web),

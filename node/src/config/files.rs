@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tocsin_service::host::{Subject, files};
 use tocsin_service::secret::{self, is_misplaced, shown_path};
 use tocsin_service::yaml::{Field, Section, Value};
@@ -121,6 +122,20 @@ fn main_files(options: &Options, config: &Config) -> Vec<PathBuf> {
 /// As [`files_version`], for the files that receivers read.
 pub(crate) fn receiver_files_version(_: &Options, config: &Config) -> u64 {
     version_of(config.receiver_files.iter().map(|file| file.path.clone()).collect())
+}
+
+/// When a file of the configuration or of a receiver has last changed. A missing file may have been
+/// deleted at any time.
+pub(crate) fn last_change(options: &Options, config: &Config) -> Timestamp {
+    let changed_at = |path: PathBuf| {
+        let file = path.metadata().ok()?;
+        Timestamp::new(file.ctime(), file.ctime_nsec().try_into().ok()?).ok()
+    };
+
+    let of_receivers = config.receiver_files.iter().map(|file| file.path.clone());
+    let paths = main_files(options, config).into_iter().chain(options.teams.all_files());
+    let changes = paths.chain(of_receivers).map(|path| changed_at(path).unwrap_or(Timestamp::MAX));
+    changes.max().unwrap_or(Timestamp::MAX)
 }
 
 fn version_of(mut paths: Vec<PathBuf>) -> u64 {

@@ -37,7 +37,7 @@ use tocsin_service::yaml::Expanded;
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub(crate) use files::{
-    LOAD_DEADLINE, LOADING, ReceiverFile, contents_digest, files_hash, files_version,
+    LOAD_DEADLINE, LOADING, ReceiverFile, contents_digest, files_hash, files_version, last_change,
     main_files_hash, receiver_files_version,
 };
 #[doc(hidden)]

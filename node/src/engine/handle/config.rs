@@ -44,9 +44,10 @@ impl Handle {
         watcher::watch(&self.reloader, at_start).await;
     }
 
-    /// Keeps [`Handle::file_problems`] current; never ends.
-    pub(crate) async fn check_files(self) {
-        file_check::watch(&self.reloader).await;
+    /// Keeps [`Handle::file_problems`] current; never ends. `loaded_at` is the machine's time
+    /// before the first load of the configuration.
+    pub(crate) async fn check_files(self, loaded_at: Timestamp) {
+        file_check::watch(&self.reloader, loaded_at).await;
     }
 
     pub(crate) fn file_problems(&self) -> FileProblems {

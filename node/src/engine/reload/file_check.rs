@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tocsin_service::host::{Job, Subject, cadence};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,7 +17,8 @@ use super::this_node::{self, ReloadError, Reloader};
 use crate::config::{self, Config};
 use crate::options::Options;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const DISK_LOOK_EVERY: Duration = Duration::from_secs(6);
 /// Covers many files, some of which may have to reach their own deadline.
 pub(super) const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Also without a visible change, since a read can fail for other reasons.
@@ -88,13 +90,13 @@ impl Changes {
 }
 
 /// See [`crate::engine::Handle::check_files`].
-pub(in crate::engine) async fn watch(reloader: &Reloader) {
+pub(in crate::engine) async fn watch(reloader: &Reloader, loaded_at: Timestamp) {
     this_node::keep_first_team_copies(reloader).await;
 
     // Apart, so that a hung file system stops only the checks that need it.
     let (sender, receiver) = watch::channel(0);
     tokio::join!(
-        watch_configuration(reloader, receiver),
+        watch_configuration(reloader, receiver, loaded_at),
         watch_receiver_files(reloader, sender),
         watch_disk(reloader),
         slow_teams::watch(reloader),
@@ -116,7 +118,11 @@ pub(in crate::engine) async fn update_findings(reloader: &Reloader) {
 }
 
 /// A load also reads some files of receivers, so their version counts too.
-async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Receiver<u64>) {
+async fn watch_configuration(
+    reloader: &Reloader,
+    mut receiver_files: watch::Receiver<u64>,
+    loaded_at: Timestamp,
+) {
     let shared = &reloader.shared;
     let subject = || Subject::File(shared.options.config_file.clone());
 
@@ -135,7 +141,10 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
 
         let is_due = match changes.observe(version) {
             // The files may have changed between the first load and the first look.
-            Some(Occasion::Start | Occasion::Change) => version.is_some(),
+            Some(Occasion::Start) => {
+                look(reloader, subject(), config::last_change).await >= Some(loaded_at)
+            }
+            Some(Occasion::Change) => version.is_some(),
             Some(Occasion::Time) => version.is_some() && has_mistakes,
             None => false,
         };
@@ -181,7 +190,7 @@ async fn watch_disk(reloader: &Reloader) {
         let free = look(reloader, subject, |options, _| scarce_bytes(&options.storage_path)).await;
         reloader.problems.lock().scarce_disk_bytes = free.flatten();
 
-        cadence::pause(LOOK_EVERY).await;
+        cadence::pause(DISK_LOOK_EVERY).await;
     }
 }
 
