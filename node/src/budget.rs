@@ -8,7 +8,7 @@ use tocsin_service::size::parse_size;
 
 const MIN_BYTES: usize = 64 << 20;
 
-/// The memory budget of the whole process. All results are bytes.
+/// The memory budget of the whole process. Results are bytes unless they say otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     bytes: usize,
@@ -21,13 +21,23 @@ impl MemoryBudget {
         self.bytes
     }
 
-    /// Stored alerts with their groups, and the delivery records of past groups.
+    /// Stored alerts with their groups.
     pub(crate) fn alerts(self) -> usize {
         self.bytes / 2
     }
 
+    /// The delivery records of past groups. Those that cannot yield yet also use the alerts' share.
+    pub(crate) fn past_groups(self) -> usize {
+        self.bytes / 16
+    }
+
     /// The timelines of alerts.
     pub(crate) fn history(self) -> usize {
+        self.bytes / 8
+    }
+
+    /// Silences and acknowledgements, without their compiled regular expressions.
+    pub(crate) fn silences(self) -> usize {
         self.bytes / 8
     }
 
@@ -55,6 +65,21 @@ impl MemoryBudget {
     /// Request bodies in flight.
     pub(crate) fn bodies(self) -> usize {
         self.bytes / 16
+    }
+
+    /// Records that wait for a slow disk or peer.
+    pub(crate) fn queues(self) -> usize {
+        self.bytes / 8
+    }
+
+    /// The number of open connections.
+    pub(crate) fn connections(self) -> usize {
+        self.bytes / (64 << 10)
+    }
+
+    /// The number of alerts whose deliveries a page or a response holds at a time.
+    pub(crate) fn deliveries_together(self) -> usize {
+        self.bytes / (64 << 10)
     }
 
     /// Leaves a fifth to the kernel and to other processes.

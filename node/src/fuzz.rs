@@ -64,7 +64,7 @@ fn fnv(labels: &Labels) -> u64 {
 /// Reads a log segment or snapshot and gives every record to its table.
 pub fn stored(data: &[u8]) {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let tables = Tables::new(&clock, crate::Options::default().data_retention).by_kind();
+    let tables = Tables::new(&clock, &crate::Options::default()).by_kind();
     for record in tocsin_cluster::fuzz::stored(data) {
         for (kind, table) in &tables {
             if *kind == record.kind && table.put(&record, false).is_ok() {

@@ -118,7 +118,7 @@ pub async fn run(
              --notify.dry-run to send notifications"
         );
     }
-    let tables = Tables::new(&clock, options.data_retention);
+    let tables = Tables::new(&clock, &options);
     let joined = CancellationToken::new();
     let clocks = Clocks { machine, agreed: Arc::clone(&clock) };
     let cluster = Cluster::start(cluster_options, tables.by_kind(), clocks, joined.clone()).await?;

@@ -145,6 +145,7 @@ fn cluster_options(
     let cluster = tocsin_cluster::Options {
         storage: Some(options.storage_path.clone()),
         sync: if options.storage_sync { SyncMode::Group } else { SyncMode::Off },
+        queue_bytes: options.memory.queues().min(options.cluster.queue_bytes),
         trust: credentials::trust(&options.cluster).map_err(NodeError::Trust)?,
         version: VERSION.to_owned(),
         ..options.cluster.clone()

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::change::Change;
 use crate::base::hlc::{Hlc, from_ms, hlc_ms};
+use crate::base::keys::Keys;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::{Draft, Kind, Record, Stamp, fingerprint, key_hash, kind};
@@ -19,8 +20,10 @@ use crate::base::record::{Draft, Kind, Record, Stamp, fingerprint, key_hash, kin
 pub(crate) const BUCKETS: usize = 4096;
 /// Minimum interval between searches for expired records.
 const EXPIRY_STEP_MS: i64 = 1_000;
-/// Records of a kind that one search removes; writes and pings wait for it.
-const EXPIRED_TOGETHER: usize = 100_000;
+/// The keys that are copied at a time. Writes and pings wait while expired records are removed.
+const KEYS_MAX_BYTES: usize = 2 << 20;
+/// Each pass of a snapshot visits all keys of a kind, so very large tables copy more at a time.
+const PASSES_MAX: usize = 16;
 /// Stamps further ahead of the local clock are counted.
 const AHEAD_MS: i64 = 60_000;
 /// A node that was away for longer may bring back replaced records.
@@ -46,11 +49,17 @@ pub trait Table: Send + Sync + 'static {
     fn join(&self, _record: &Record) -> Option<Bytes> {
         None
     }
+    /// Whether the cluster has evicted this record, which the table lacks. Peers and the disk then
+    /// cannot bring the record back; see [`Writer::evict`].
+    fn is_evicted(&self, _record: &Record) -> bool {
+        false
+    }
     /// The whole record under `key`.
     fn read(&self, key: &[u8]) -> Option<Record>;
     /// Visits key, stamp and expiry of every record, in any order.
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64));
-    /// Called after loading for records that expired while this node was down: the new expiry, in wall milliseconds, of those that are still needed.
+    /// Called after loading for alerts that expired while this node was down: the new expiry, in
+    /// wall milliseconds, of those that are still needed.
     fn kept_until(&self, _record: &Record, _now_ms: i64) -> Option<i64> {
         None
     }
@@ -187,9 +196,24 @@ impl State {
         self.table(kind)?.read(key)
     }
 
-    /// See [`Table::kept_until`].
-    pub(crate) fn kept_until(&self, record: &Record, now_ms: i64) -> Option<i64> {
-        self.table(record.kind)?.kept_until(record, now_ms)
+    /// Removes the loaded alerts that have expired, unless [`Table::kept_until`] prolongs them.
+    pub(crate) fn expire_loaded_alerts(&self, now_ms: i64) {
+        let Some(table) = self.table(kind::ALERT) else { return };
+        let mut expired = Keys::default();
+        table.walk(&mut |key, _, expires| {
+            if expires <= now_ms {
+                expired.push(key);
+            }
+        });
+
+        for record in expired.iter().filter_map(|key| table.read(key)) {
+            lock(&self.inner).slot(kind::ALERT).remove(&record.key);
+
+            if let Some(expires_at_ms) = table.kept_until(&record, now_ms) {
+                let merged_at_ms = now_ms.max(hlc_ms(record.stamp.hlc));
+                self.merge(&Record { expires_at_ms, ..record }, merged_at_ms);
+            }
+        }
     }
 
     /// A time above that of all stamps seen, for status that is sent beside records.
@@ -237,16 +261,18 @@ impl State {
     pub(crate) fn each(&self, now_ms: i64, visit: &mut dyn FnMut(Record)) {
         for kind in self.kinds() {
             let Some(table) = self.table(kind) else { continue };
-            let mut keys = Vec::new();
-            table.walk(&mut |key, _, expires| {
-                if now_ms < expires {
-                    keys.push(Bytes::copy_from_slice(key));
-                }
-            });
-            for key in keys {
-                if let Some(record) = table.read(&key) {
-                    visit(record);
-                }
+            let mut key_bytes = 0;
+            table.walk(&mut |key, _, _| key_bytes += key.len());
+            let passes = key_bytes.div_ceil(KEYS_MAX_BYTES).clamp(1, PASSES_MAX);
+
+            for pass in 0..passes {
+                let mut keys = Keys::default();
+                table.walk(&mut |key, _, expires| {
+                    if now_ms < expires && bucket_of(key_hash(key)) % passes == pass {
+                        keys.push(key);
+                    }
+                });
+                keys.iter().filter_map(|key| table.read(key)).for_each(&mut *visit);
             }
             table.remains(visit);
         }
@@ -329,6 +355,12 @@ impl Writer<'_> {
         self.put_after(Draft { kind, key, rank: 0, expires_at_ms, body }, Some(stamp));
     }
 
+    /// Removes a record from this node's memory. Neither the disk nor the peers are told: every
+    /// node must come to the same decision, and refuse the record by [`Table::is_evicted`].
+    pub fn evict(&mut self, kind: Kind, key: &[u8]) {
+        self.inner.slot(kind).remove(key);
+    }
+
     /// The present time for [`Writer::put_at`].
     pub fn moment(&mut self) -> u64 {
         self.inner.hlc.next(self.now_ms)
@@ -400,6 +432,10 @@ impl Slots {
         self.hlc.see(record.stamp.hlc);
         let slot = self.slot(record.kind);
         let current = slot.table.stamp(&record.key);
+        if current.is_none() && slot.table.is_evicted(record) {
+            return Merged::Stale;
+        }
+
         if let Some((stamp, expires)) = current {
             if record.stamp != stamp
                 && let Some(body) = slot.table.join(record)
@@ -475,21 +511,26 @@ impl Slot {
         Ok(())
     }
 
+    fn remove(&mut self, key: &[u8]) {
+        let Some((stamp, _)) = self.table.stamp(key) else { return };
+        let hash = key_hash(key);
+
+        self.digests[bucket_of(hash)] ^= fingerprint(hash, stamp);
+        self.table.remove(key);
+    }
+
     fn expire(&mut self, now_ms: i64) -> u64 {
-        let mut gone = Vec::new();
+        let mut gone = Keys::default();
         let mut next = i64::MAX;
-        self.table.walk(&mut |key, stamp, expires| {
-            if expires <= now_ms && gone.len() < EXPIRED_TOGETHER {
-                gone.push((Bytes::copy_from_slice(key), stamp));
+        self.table.walk(&mut |key, _, expires| {
+            if expires <= now_ms && gone.bytes() < KEYS_MAX_BYTES {
+                gone.push(key);
             } else {
                 next = next.min(expires);
             }
         });
-        for (key, stamp) in &gone {
-            let hash = key_hash(key);
-            self.digests[bucket_of(hash)] ^= fingerprint(hash, *stamp);
-            self.table.remove(key);
-        }
+
+        gone.iter().for_each(|key| self.remove(key));
         self.next_expiry = next.max(now_ms.saturating_add(EXPIRY_STEP_MS));
         gone.len() as u64
     }
@@ -623,20 +664,49 @@ mod tests {
         assert_eq!(are_new(&state().merge_all(records(&put), 0)), [true, false, true]);
     }
 
-    #[test]
-    fn very_many_records_expire_in_steps() {
+    /// A state whose keys are three times what is copied at a time, and their number.
+    fn with_many_keys() -> (State, usize) {
         let state = state();
+        let count = 3 * KEYS_MAX_BYTES / 1024;
+
         state.write(0, |writer| {
-            for key in 0..=EXPIRED_TOGETHER {
-                writer.put(Draft { key: key.to_string().into(), ..draft("", 0, 10) });
+            for key in 0..count {
+                writer.put(Draft { key: format!("{key:01024}").into(), ..draft("", 0, 10) });
             }
         });
-        for (now_ms, expired) in
-            [(10, EXPIRED_TOGETHER), (10 + EXPIRY_STEP_MS, EXPIRED_TOGETHER + 1)]
-        {
-            state.expire(now_ms);
-            assert_eq!(state.counts.expired.get(), expired as u64);
-        }
+        (state, count)
+    }
+
+    #[test]
+    fn very_many_records_expire_in_steps() {
+        let (state, count) = with_many_keys();
+        let expired = |step| {
+            state.expire(10 + step * EXPIRY_STEP_MS);
+            usize::try_from(state.counts.expired.get()).unwrap()
+        };
+
+        assert!((count / 4..=count / 3).contains(&expired(0)));
+        assert_eq!([1, 2, 3].map(expired)[2], count);
+    }
+
+    #[test]
+    fn a_snapshot_in_several_passes_has_every_record_once() {
+        let (state, count) = with_many_keys();
+        let mut keys = Vec::new();
+        state.each(0, &mut |record| keys.push(record.key));
+
+        assert_eq!(keys.len(), count);
+        assert_eq!(std::collections::BTreeSet::from_iter(keys).len(), count);
+    }
+
+    #[test]
+    fn an_evicted_record_leaves_the_digest_and_is_no_change() {
+        let state = state();
+        state.write(0, |writer| writer.put(draft("a", 0, 500)));
+        let (_, changes) = state.write(0, |writer| writer.evict(kind::ALERT, b"a"));
+
+        assert!(changes.is_empty());
+        assert_eq!(state.roots(), [(kind::ALERT, 0)]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod confirmation;
 mod correction;
 mod deferral;
 mod due;
+mod eviction;
 mod expiry;
 mod fallback;
 mod flush;
@@ -39,6 +40,9 @@ pub struct Ledger {
     pub rows: BTreeMap<AlertHash, Row>,
     /// A missing row that was last touched at or before this moment has been pruned.
     pub pruned: Moment,
+    /// An earlier ledger with this key may have been evicted before this moment. A returning node
+    /// may still have that ledger, whose episodes must not count as later ones.
+    pub evicted: Moment,
     /// The tick of the last flush that changed the ledger.
     pub flushed_at: Option<Timestamp>,
     /// Roughly the last time at which a mute held back a resolution.
@@ -139,6 +143,7 @@ impl Ledger {
         }
 
         self.pruned = self.pruned.max(other.pruned);
+        self.evicted = self.evicted.max(other.evicted);
         self.flushed_at = self.flushed_at.max(other.flushed_at);
         self.withheld_at = self.withheld_at.max(other.withheld_at);
         self.catch_up_at = self.catch_up_at.max(other.catch_up_at);
@@ -220,8 +225,8 @@ impl Ledger {
 
     /// Applies `change` to an alert's row. A missing row is added only if it changes.
     fn update(&mut self, hash: AlertHash, moment: Moment, change: impl FnOnce(&mut Row)) {
-        // The first episode is the same on every node, and later than that of any pruned row.
-        let new = Row { episode: self.pruned.next(), ..Row::default() };
+        // The first episode is the same on every node, and later than that of any forgotten row.
+        let new = Row { episode: self.pruned.max(self.evicted).next(), ..Row::default() };
         let before = self.rows.get(&hash).copied().unwrap_or(new);
 
         let mut row = before;

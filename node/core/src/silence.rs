@@ -156,6 +156,21 @@ impl Silence {
         self.matcher_sets.iter().flatten().map(Matcher::compiled_bytes).sum()
     }
 
+    /// Estimated memory with its entries in the indexes, without [`Self::compiled_bytes`].
+    #[must_use]
+    pub fn stored_bytes(&self) -> usize {
+        const SILENCE_BYTES: usize = 768;
+        const PAIR_BYTES: usize = 128;
+
+        let matchers = self.matcher_sets.iter().flatten().map(|one| (one.name(), one.value()));
+        let pairs = matchers.chain(self.annotations.iter());
+        let texts = [&self.created_by, &self.comment, &self.logins.created, &self.logins.updated];
+
+        SILENCE_BYTES
+            + pairs.map(|(name, value)| PAIR_BYTES + name.len() + value.len()).sum::<usize>()
+            + texts.iter().map(|text| text.len()).sum::<usize>()
+    }
+
     fn has_matchers(&self, sets: &[Vec<RawMatcher>]) -> bool {
         let is_same = |(own, raw): (&Matchers, &Vec<RawMatcher>)| {
             let own = own.iter().map(|one| (one.name(), one.op(), one.value()));
@@ -474,6 +489,12 @@ pub enum InvalidSilence {
         "no memory is left for regular expressions; use only names, | and .*, or raise --memory.limit"
     )]
     RegexMemory,
+    /// The share of silences is full.
+    #[error(
+        "no memory is left for silences; cover many alerts with one silence, or raise \
+         --memory.limit"
+    )]
+    Memory,
     /// No end.
     #[error("invalid zero end timestamp")]
     NoEnd,

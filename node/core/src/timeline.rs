@@ -23,14 +23,11 @@ const KEPT: usize = 16;
 /// The last episodes of an alert, whose main events are kept too.
 pub const EPISODES_KEPT: usize = 5;
 
-/// Timelines that a node keeps; alerts beyond have none.
+/// Timelines that a node keeps at most.
 pub const TIMELINES_MAX: usize = 200_000;
 
-/// How long a timeline is kept after it was written, while there are less than half of [`TIMELINES_MAX`].
-const EXPIRY: Duration = Duration::from_secs(7 * 24 * 3600);
-
-/// How long it is kept at least.
-const EXPIRY_MIN: Duration = Duration::from_secs(6 * 3600);
+/// How long a timeline is kept after it was written, unless the history is full.
+pub const KEPT_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How much of a name or comment is kept.
 const TEXT_MAX_BYTES: usize = 100;
@@ -45,15 +42,6 @@ pub const MISSED: &str = "arrived only after its end";
 #[must_use]
 pub fn of_fallback(integration: &str) -> Option<&str> {
     integration.strip_prefix("fallback ")
-}
-
-/// How long a timeline is kept that is written while there are so many: a week, and from half of [`TIMELINES_MAX`] on the
-/// shorter the more there are.
-#[must_use]
-pub fn kept_for(timelines: usize) -> Duration {
-    let free = u32::try_from(TIMELINES_MAX.saturating_sub(timelines)).unwrap_or_default();
-    let half = u32::try_from(TIMELINES_MAX / 2).unwrap_or(u32::MAX);
-    (EXPIRY / half * free).clamp(EXPIRY_MIN, EXPIRY)
 }
 
 /// What happened to an alert, oldest first.
@@ -935,20 +923,6 @@ mod tests {
         let mut timeline = Timeline::default();
         timeline.note(fires(0, 0, Some(MutedBy::Inhibition("é".repeat(51).into()))), []);
         assert_eq!(timeline.muted_by(), Some(&MutedBy::Inhibition(("é".repeat(48) + "…").into())));
-    }
-
-    #[test]
-    fn timelines_are_kept_a_week_unless_there_are_many() {
-        for (timelines, hours) in [
-            (0, 168),
-            (100_000, 168),
-            (150_000, 84),
-            (199_999, 6),
-            (TIMELINES_MAX, 6),
-            (usize::MAX, 6),
-        ] {
-            assert_eq!(kept_for(timelines).as_secs().div_ceil(3600), hours, "{timelines}");
-        }
     }
 
     fn mute() -> impl Strategy<Value = Option<MutedBy>> {

@@ -16,7 +16,7 @@ pub mod shortage;
 
 use std::time::Duration;
 
-pub use compute::{Computation, compute, offload};
+pub use compute::{Computation, compute, in_place, offload};
 pub use job::{HostError, Job, Subject};
 pub use lookup::{Resolver, last_addresses, lookup};
 pub use loops::{Loops, STUCK_AFTER, progress};

@@ -8,7 +8,7 @@ use tocsin_service::web::Body;
 
 use super::error::ApiError;
 use super::filter::matchers;
-use super::list::array;
+use super::list::slow_array;
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, Delivery, DeliveryState, Handle, Mute};
 use crate::health::wording;
@@ -16,17 +16,16 @@ use crate::health::wording;
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let engine = app.engine.clone();
     let alerts = wanted(&engine, query)?;
-    let deliveries = engine.deliveries(&alerts);
+    let all = engine.deliveries(alerts.clone()).zip(alerts);
 
-    Ok(array(alerts.len(), move |out, index| {
-        let deliveries = &deliveries[index];
-        if deliveries.is_empty() && engine.alert_times(alerts[index]).is_none() {
+    Ok(slow_array(all, move |out, (deliveries, alert)| {
+        if deliveries.is_empty() && engine.alert_times(alert).is_none() {
             return;
         }
 
         let alert = json!({
-            "fingerprint": alerts[index].to_string(),
-            "summary": wording::summary(&engine, deliveries).plain(engine.now()),
+            "fingerprint": alert.to_string(),
+            "summary": wording::summary(&engine, &deliveries).plain(engine.now()),
             "deliveries": Vec::from_iter(deliveries.iter().map(|one| as_json(&engine, one))),
         });
         out.extend_from_slice(alert.to_string().as_bytes());

@@ -15,7 +15,8 @@ use tocsin_service::clock::{local_zone, time_zone};
 use tocsin_service::web::Body;
 
 use super::error::{ApiError, json_response};
-use super::{filter::matchers, list::array, times::push_millis};
+use super::list::{array, slow_array};
+use super::{filter::matchers, times::push_millis};
 use crate::app::{App, Query};
 use crate::engine::{AlertTimeline, FoundOutages, LoggedMessage};
 
@@ -26,14 +27,16 @@ const OUTAGES_MAX: usize = 1000;
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
-    let passes = |parts: LogKey<'_>| wanted.iter().all(|one| one.filters(&parts.labels));
-    let all = app.engine.history().all();
-    let mut rows = Vec::from_iter(all.filter(|(key, _)| LogKey::read(key).is_some_and(passes)));
-    rows.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-    Ok(array(rows.len(), move |out, at| {
-        let (key, history) = &rows[at];
-        let parts = LogKey::read(key).expect("it was read before it was kept");
-        push_row(out, &parts, history);
+    let engine = app.engine.clone();
+
+    Ok(slow_array(engine.history().sorted_keys(), move |out, key| {
+        let passes = |parts: &LogKey<'_>| wanted.iter().all(|one| one.filters(&parts.labels));
+
+        if let Some(parts) = LogKey::read(&key).filter(passes)
+            && let Some(history) = engine.history().by_text(&key)
+        {
+            push_row(out, &parts, &history);
+        }
     }))
 }
 
@@ -95,12 +98,13 @@ pub(super) async fn outages(app: &App, query: &Query<'_>) -> Result<Response<Bod
 
 /// Lists the notification log: the last message of each integration for each group.
 pub(super) fn log(app: &App) -> Response<Body> {
-    let rows = Vec::from_iter(app.engine.log().all());
+    let engine = app.engine.clone();
 
-    array(rows.len(), move |out, at| {
-        let (key, logged) = &rows[at];
-        let entry = LoggedMessage::new(key, &logged.entry);
-        serde_json::to_writer(out, &entry).expect("all keys are strings");
+    slow_array(engine.log().keys(), move |out, key| {
+        if let Some((key, logged)) = engine.log().by_text(&key) {
+            let entry = LoggedMessage::new(&key, &logged.entry);
+            serde_json::to_writer(out, &entry).expect("all keys are strings");
+        }
     })
 }
 

@@ -4,6 +4,7 @@ use std::iter::successors;
 
 use http::{HeaderValue, Response, header};
 use tocsin_go::json::push;
+use tocsin_service::host;
 use tocsin_service::web::Body;
 
 /// A chunk ends with the part that makes it this large, in bytes.
@@ -12,22 +13,51 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// An array of at most `count` elements: `element` appends the one at an index, or nothing if it is gone.
 pub(super) fn array(
     count: usize,
-    mut element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
+    element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
 ) -> Response<Body> {
-    let (mut indexes, mut is_empty) = (0..count, true);
+    streamed("[", "]\n", elements(0..count, element))
+}
+
+/// As [`array`], for items that can take long to find. Posts do not wait for them.
+pub(super) fn slow_array<T: 'static>(
+    items: impl Iterator<Item = T> + Send + 'static,
+    element: impl FnMut(&mut Vec<u8>, T) + Send + 'static,
+) -> Response<Body> {
+    let mut part = elements(items, element);
+
     streamed("[", "]\n", move |out| {
-        let Some(at) = indexes.next() else { return false };
+        host::in_place(|| {
+            while out.len() < CHUNK_BYTES {
+                if !part(out) {
+                    return false;
+                }
+            }
+            true
+        })
+    })
+}
+
+/// The parts of an array for [`streamed`].
+pub(super) fn elements<T>(
+    mut items: impl Iterator<Item = T>,
+    mut element: impl FnMut(&mut Vec<u8>, T),
+) -> impl FnMut(&mut Vec<u8>) -> bool {
+    let mut is_empty = true;
+
+    move |out| {
+        let Some(item) = items.next() else { return false };
         let before = out.len();
         push(out, if is_empty { "" } else { "," });
+
         let start = out.len();
-        element(out, at);
+        element(out, item);
         if out.len() == start {
             out.truncate(before);
         } else {
             is_empty = false;
         }
         true
-    })
+    }
 }
 
 /// An answer of which `part` appends a small part at a time, until it answers false. One of a single chunk is sent with its length.

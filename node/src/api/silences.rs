@@ -17,6 +17,7 @@ use super::{
     alerts::{mark_degraded, read_body},
     error::{ApiError, json_response},
     filter::matchers,
+    list::array,
     times,
     wire::read_silence,
 };
@@ -38,10 +39,8 @@ pub(super) fn list(
     let is_wanted = |silence: &Silence| shows(silence.state(now)) && has_matchers(silence, &wanted);
     let mut silences = app.engine.find_silences(is_wanted);
     sort(&mut silences, now);
-    let mut out = Vec::with_capacity(silences.len() * 256);
-    push_array(&mut out, &silences, |out, silence| push_silence(out, silence, now));
-    out.push(b'\n');
-    Ok(json_response(StatusCode::OK, out))
+
+    Ok(array(silences.len(), move |out, at| push_silence(out, &silences[at], now)))
 }
 
 /// Whether one set of matchers of the silence contains exactly these matchers, compared as text.
@@ -174,9 +173,9 @@ pub(crate) fn status_of(error: &SilenceError) -> StatusCode {
 
 /// Upstream's message for a refused silence.
 pub(super) fn invalid(error: &tocsin_core::silence::InvalidSilence) -> String {
-    use tocsin_core::silence::InvalidSilence::{Forbidden, NotFound, TooLarge, TooMany};
+    use tocsin_core::silence::InvalidSilence::{Forbidden, Memory, NotFound, TooLarge, TooMany};
     match error {
-        Forbidden(_) | NotFound | TooLarge { .. } | TooMany { .. } => error.to_string(),
+        Forbidden(_) | Memory | NotFound | TooLarge { .. } | TooMany { .. } => error.to_string(),
         _ => format!("invalid silence: {error}"),
     }
 }

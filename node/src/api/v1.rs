@@ -18,6 +18,7 @@ use tocsin_go::quote::quoted;
 use tocsin_go::regex::Regex;
 use tocsin_service::web::Body;
 
+use super::list::{elements, streamed};
 use super::{
     alerts::{
         listed, mark_degraded, mark_outcome, push_fingerprint, read_body, refuse_abandoned,
@@ -297,9 +298,9 @@ pub(super) fn silences(
         wanted.iter().all(|matcher| matcher.filters(&values))
     });
     sort(&mut silences, now);
-    let mut out = Vec::with_capacity(silences.len() * 256);
-    push_array(&mut out, &silences, |out, silence| push_silence(out, silence, now));
-    Ok(success(Some(out)))
+
+    let parts = elements(silences.into_iter(), move |out, one| push_silence(out, &one, now));
+    Ok(streamed("{\"status\":\"success\",\"data\":[", "]}", parts))
 }
 
 /// The matchers of a silence as labels; the last one of a name counts.

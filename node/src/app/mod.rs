@@ -2,6 +2,7 @@
 
 mod query;
 mod stall;
+mod streams;
 
 use std::sync::Arc;
 
@@ -9,12 +10,12 @@ use http::Method;
 use jiff::Timestamp;
 use tocsin_service::host::{self, Loops};
 use tocsin_service::web::{BasicLogin, BodyBudget, Gate, Peer};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::{access::Actor, engine::Handle, health::Health, metrics::Metrics};
 pub(crate) use query::{Query, escapes_are_right, unescape};
 pub(crate) use stall::{RecentStall, Stalls};
+use streams::Streams;
 
 /// The state that all handlers share.
 pub(crate) struct App {
@@ -75,21 +76,6 @@ impl App {
             streams: Streams::new(stop),
             engine,
         }
-    }
-}
-
-/// Event streams at one time; further pages poll.
-const STREAMS_MAX: usize = 256;
-
-/// The event streams of pages, by which they learn of changes.
-pub(crate) struct Streams {
-    pub(crate) room: Arc<Semaphore>,
-    pub(crate) stop: CancellationToken,
-}
-
-impl Streams {
-    fn new(stop: CancellationToken) -> Self {
-        Self { room: Arc::new(Semaphore::new(STREAMS_MAX)), stop }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use tocsin_cluster::{Cluster, TurnChange};
 use tocsin_core::group::{Batch, GroupId, Occasion};
 use tocsin_core::notification::Urgency;
 use tocsin_core::time;
-use tocsin_service::host;
+use tocsin_service::host::{self, cadence};
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
@@ -102,7 +103,7 @@ struct EndedFlush {
 
 /// The timers of the loop.
 struct Ticks {
-    upkeep: Interval,
+    upkeep: Pin<Box<Sleep>>,
     maintenance: Interval,
     snapshots: Interval,
 }
@@ -171,7 +172,7 @@ impl Engine {
     /// The loop.
     async fn apply_all(&mut self, stop: &CancellationToken) {
         let mut ticks = Ticks {
-            upkeep: every(UPKEEP_EVERY),
+            upkeep: Box::pin(cadence::pause(UPKEEP_EVERY)),
             maintenance: every(self.shared.options.dispatch_maintenance_interval),
             snapshots: every(self.shared.options.data_maintenance_interval),
         };
@@ -181,7 +182,7 @@ impl Engine {
             self.apply(event);
             if is_upkeep {
                 // However long it took, groups have their turn before the next.
-                ticks.upkeep.reset();
+                ticks.upkeep.set(cadence::pause(UPKEEP_EVERY));
             }
             if is_due {
                 // See `FLUSHES_MAX`.
@@ -229,6 +230,7 @@ impl Engine {
         }
         let was_down = self.shared.down_since().is_some();
         self.rebuild(if was_down { Occasion::Load } else { Occasion::Join });
+        self.shared.evict();
 
         self.shared.dispatch.set_started();
         let groups = self.shared.dispatch.read(|groups| groups.len());
@@ -297,7 +299,7 @@ impl Engine {
             // Before groups are due: an alert whose silence was just ended waits for others.
             () = silences_changed => Some(LoopEvent::SilencesChanged),
             // Likewise: after a stall, the silences of files are made first.
-            _ = ticks.upkeep.tick() => Some(LoopEvent::Upkeep),
+            () = &mut ticks.upkeep => Some(LoopEvent::Upkeep),
             _ = ticks.maintenance.tick() => Some(LoopEvent::Maintenance),
             _ = ticks.snapshots.tick() => Some(LoopEvent::Snapshot),
             // Groups may be due for long on end: a flush also takes in the changes below.

@@ -210,11 +210,11 @@ fn full_history(limit: HistoryLimit) -> Finding {
     let (cause, remedy) = match limit {
         HistoryLimit::Memory(bytes) => (
             format!("It fills its share of --memory.limit, which is {} MiB.", bytes >> 20),
-            "Raise --memory.limit, or wait until old entries expire.",
+            "Raise --memory.limit, or wait until alerts resolve.",
         ),
         HistoryLimit::Count => (
             format!("It has {TIMELINES_MAX} entries, the most for any --memory.limit."),
-            "Look for a label whose value keeps changing, or wait until old entries expire.",
+            "Look for a label whose value keeps changing, or wait until alerts resolve.",
         ),
     };
 

@@ -6,7 +6,7 @@ use tocsin_cluster::{Certificates, Cluster, ClusterStatus, MemberState, PeerFact
 use tocsin_service::clock::{Clock, SystemClock};
 
 use super::*;
-use crate::engine::{AlertStates, EngineCounters, SilenceTable};
+use crate::engine::{AlertStates, EngineCounters, Tables};
 use crate::notify::testing::authority;
 
 fn snapshot() -> Snapshot {
@@ -71,7 +71,7 @@ async fn metrics(
         ..tocsin_cluster::Options::default()
     };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let silences = SilenceTable::new(Arc::clone(&clock), options.data_retention);
+    let silences = Tables::new(&clock, options).silences;
     let cluster = Cluster::start(cluster, Vec::new(), clock.into(), Default::default()).await;
     let registry = Arc::clone(cluster.unwrap().registry());
     let counts = EngineCounters::new(&registry, options.features, &silences);

@@ -56,7 +56,7 @@ impl Process {
         let parts = |templates| NotifierEnv::new(templates, agreed, "http://am".into(), deny);
         let active = engine::load(&options, parts, deliveries.child_token()).await.unwrap();
 
-        let tables = Tables::new(&clock, options.data_retention);
+        let tables = Tables::new(&clock, &options);
         let clocks = Clocks { machine, agreed: clock };
         let network = host.hub.start_host(host.ip);
         let disk = host.disk.as_ref();

@@ -121,8 +121,8 @@ impl Stage {
 
         let mut answers = Vec::new();
         for (node, (handle, _)) in self.running.lock().unwrap().iter().flatten().enumerate() {
-            for (alert, deliveries) in handle.deliveries(&alerts).iter().enumerate() {
-                let summary = wording::summary(handle, deliveries).plain(handle.now());
+            for (alert, deliveries) in handle.deliveries(alerts.clone()).enumerate() {
+                let summary = wording::summary(handle, &deliveries).plain(handle.now());
                 let notified = deliveries.iter().filter(|one| one.notified_at.is_some());
 
                 answers.push(Answer {

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::ready;
 
-use tokio::runtime::{Handle, RuntimeFlavor};
+use tocsin_service::host;
 use tokio::sync::Semaphore;
 
 /// Pages and GETs that are worked on at a time: each may copy all groups. Further ones wait; it is below the default limit of GETs, so that
@@ -25,11 +25,7 @@ impl Apart {
         poll_fn(|context| {
             let _permit = ready!(turn.as_mut().poll(context));
             turn.set(self.0.acquire());
-            let mut poll = || work.as_mut().poll(context);
-            match Handle::current().runtime_flavor() {
-                RuntimeFlavor::MultiThread => tokio::task::block_in_place(poll),
-                _ => poll(),
-            }
+            host::in_place(|| work.as_mut().poll(context))
         })
         .await
     }

@@ -98,13 +98,27 @@ fn endpoint(path: &[&str]) -> Option<Endpoint> {
     ui::endpoint(path).or_else(|| api::endpoint(path))
 }
 
+fn is_page(answer: &Response<Body>) -> bool {
+    let kind = answer.headers().get(header::CONTENT_TYPE);
+
+    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"))
+}
+
 async fn route(
     app: &Arc<App>,
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
     match ui::endpoint(request.path) {
-        Some(_) => ui::answer(app, request, body).await,
+        Some(_) => {
+            let begun = Instant::now();
+            let answer = ui::answer(app, request, body).await;
+
+            if request.method == Method::GET && answer.as_ref().is_ok_and(is_page) {
+                app.streams.note_page_time(begun.elapsed());
+            }
+            answer
+        }
         None => api::answer(app, request, body).await,
     }
 }
@@ -417,7 +431,10 @@ pub(crate) async fn serve(
 
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let publishing = tokio::spawn(publish_health(web.clone(), gate.clone()));
-    let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
+    let mut settings = web::Settings { gate, handshakes, ..web::Settings::default() };
+    let affordable = web.app.engine.options().memory.connections();
+    settings.limits.connections_max = settings.limits.connections_max.min(affordable);
+
     on_ready();
     web::serve(listeners, settings, web, stop).await;
     publishing.abort();

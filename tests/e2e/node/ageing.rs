@@ -1,76 +1,98 @@
-//! A node whose history is a week old.
+//! Three nodes in small containers, through two weeks of pod churn, a storm and restarts.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use tocsin_testkit::{Reply, Server};
 
-use crate::harness::node::Node;
+use crate::harness::http;
+use crate::harness::node::{self, Node};
 use crate::harness::{eventually, from_now, libfaketime};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(120);
 const MINUTE: i64 = 60;
 const DAY: i64 = 24 * 60 * MINUTE;
-/// Pods come and go in two waves a day.
-const PODS_PER_WAVE: usize = 500;
-const SILENCED_PER_WAVE: usize = 25;
-const HOSTS: usize = 400;
 
-/// A node with the smallest memory limit, whose clock the test moves.
-struct AgeingNode {
-    node: Node,
+const CONTAINER_KIB: usize = 128 << 10;
+/// What a node derives from that container.
+const MEMORY_LIMIT: &str = "--memory.limit=102MiB";
+
+const PODS_PER_DAY: usize = 300;
+const SILENCED_PER_DAY: usize = 25;
+const HOSTS: usize = 300;
+
+/// A cluster whose clock the test moves.
+struct Site {
+    nodes: [Node; 3],
     pager: Server,
+    clock: TempDir,
     offset_seconds: i64,
 }
 
-impl AgeingNode {
+impl Site {
     fn start() -> Self {
         let pager = Server::start([Reply::text(200, "")]);
+        let hook = |path| json!([{"url": pager.url(path), "max_alerts": 1}]);
+        let storm = json!({
+            "matchers": ["alertname=Storm"],
+            "receiver": "chat",
+            "group_by": ["namespace"],
+            "group_wait": "1h",
+            "group_interval": "1h",
+        });
         let config = json!({
             "route": {
                 "receiver": "pager",
-                "group_by": ["instance"],
+                "group_by": ["instance", "trace"],
                 "group_wait": "0s",
                 "group_interval": "1s",
+                "routes": [storm],
             },
-            "receivers": [{"name": "pager", "webhook_configs": [{"url": pager.url("/")}]}],
+            "receivers": [
+                {"name": "pager", "webhook_configs": hook("/")},
+                {"name": "chat", "webhook_configs": hook("/chat")},
+            ],
         });
 
-        let mut node = Node::solo(&[("alertmanager.yml", &config.to_string()), ("clock", "+0")]);
-        node.command
-            .args(["--memory.limit=64MiB", "--dispatch.maintenance-interval=200ms"])
-            .args(["--storage.sync=off", "--log.level=error"])
-            .env("LD_PRELOAD", libfaketime())
-            .env("DONT_FAKE_MONOTONIC", "1")
-            .env("FAKETIME_CACHE_DURATION", "1")
-            .env("FAKETIME_TIMESTAMP_FILE", node.directory.path().join("clock"));
-        node.start();
-        node.wait_ready();
+        let clock = TempDir::new().expect("writable");
+        std::fs::write(clock.path().join("offset"), "+0").expect("writable");
+        let nodes = node::cluster(&[("alertmanager.yml", &config.to_string())], |command| {
+            command
+                .args([MEMORY_LIMIT, "--dispatch.maintenance-interval=1s"])
+                .args(["--storage.sync=off", "--log.level=error"])
+                .env("LD_PRELOAD", libfaketime())
+                .env("DONT_FAKE_MONOTONIC", "1")
+                .env("FAKETIME_CACHE_DURATION", "1")
+                .env("FAKETIME_TIMESTAMP_FILE", clock.path().join("offset"))
+        });
 
-        Self { node, pager, offset_seconds: 0 }
+        Self { nodes, pager, clock, offset_seconds: 0 }
     }
 
     fn time(&self, seconds_from_now: i64) -> String {
         from_now(self.offset_seconds + seconds_from_now)
     }
 
-    /// Moves the clock, and waits until a new silence has the new time.
+    /// Moves the clock, and waits until a new silence on every node has the new time.
     fn jump(&mut self, seconds: i64) {
         self.offset_seconds += seconds;
-        self.node.write("clock", &format!("{:+}", self.offset_seconds));
+        let [new, path] = ["new", "offset"].map(|name| self.clock.path().join(name));
+        std::fs::write(&new, format!("{:+}", self.offset_seconds)).expect("writable");
+        std::fs::rename(new, path).expect("writable");
 
         let earliest = self.time(-1);
-        eventually("the clock has moved", PATIENCE, || {
-            let id = self.silence("alertname", "Clock");
-            let silence = self.node.json(&format!("/api/v2/silence/{id}"));
-            (*silence["updatedAt"].as_str()? >= *earliest).then_some(())
+        node::until(&self.nodes, "the clock has moved", |node| {
+            let id = self.silence(node, "alertname", "Clock");
+            let silence = node.json(&format!("/api/v2/silence/{id}"));
+            silence["updatedAt"].as_str().is_some_and(|at| *at >= *earliest)
         });
     }
 
     /// Returns the ID of a silence that lasts for two hours.
-    fn silence(&self, name: &str, value: &str) -> String {
+    fn silence(&self, node: &Node, name: &str, value: &str) -> String {
         let silence = json!({
             "matchers": [{"name": name, "value": value, "isRegex": false}],
             "startsAt": self.time(-2 * DAY),
@@ -79,113 +101,164 @@ impl AgeingNode {
             "comment": "maintenance",
         });
 
-        let response = self.node.post("/api/v2/silences", &silence);
+        let response = node.post("/api/v2/silences", &silence);
         assert_eq!(response.status, 200, "{}", response.body);
         response.json()["silenceID"].as_str().expect("an ID").to_owned()
     }
 
-    /// Posts the alerts a hundred at a time, and expects all to be accepted.
-    fn post(&self, labels: &[Value], ends_in_seconds: i64) {
+    /// Posts the alerts a hundred at a time, until a request is refused.
+    fn try_post(&self, labels: &[Value], ends_in_seconds: i64) -> Result<(), String> {
         let alert = |labels| {
             let ends_at = self.time(ends_in_seconds);
             json!({"labels": labels, "startsAt": self.time(-2), "endsAt": ends_at})
         };
 
-        for batch in labels.chunks(100) {
-            let response = self.node.post("/api/v2/alerts", &batch.iter().map(alert).collect());
-            assert_eq!(response.status, 200, "{}", response.body);
-        }
+        labels.chunks(100).try_for_each(|batch| {
+            let response = self.nodes[0].post("/api/v2/alerts", &batch.iter().map(alert).collect());
+            if response.status == 200 { Ok(()) } else { Err(response.body) }
+        })
     }
 
     fn wait_gauge(&self, name: &str, value: usize) {
         let line = format!("\n{name} {value}\n");
 
         eventually(line.trim(), PATIENCE, || {
-            self.node.get("/metrics").contains(&line).then_some(())
+            self.nodes.iter().all(|node| node.get("/metrics").contains(&line)).then_some(())
         });
     }
 
     /// The instances of the messages with this status, from the request at `first` on.
     fn instances(&self, status: &str, first: usize) -> BTreeSet<String> {
         let messages = self.pager.seen_since(first).into_iter().map(|request| request.json());
-        let matching = messages.filter(|message| message["status"] == status);
+        let matching = messages.filter(|one| one["status"] == status && one["receiver"] == "pager");
 
         matching.map(|message| message["groupLabels"]["instance"].to_string()).collect()
     }
 
-    /// Waits until the pager has got `count` firing alerts, from the request at `first` on.
-    fn wait_paged(&self, count: usize, first: usize) {
-        let has_enough_requests = || self.pager.count() >= first + count;
-
-        eventually("all alerts are paged", PATIENCE, || {
-            (has_enough_requests() && self.instances("firing", first).len() == count).then_some(())
-        });
-    }
-
-    /// New pods fire and resolve. Each pod that was paged must be resolved at the pager.
-    fn run_wave(&mut self, wave: usize, does_pager_fail: bool) {
-        let pods = pods(wave * PODS_PER_WAVE..(wave + 1) * PODS_PER_WAVE);
+    /// The alerts fire and resolve. `paged` of them must be opened and closed at the pager.
+    fn run_outage(&mut self, labels: &[Value], paged: usize, does_pager_fail: bool) {
         let mut first = self.pager.count();
-
         if does_pager_fail {
             self.pager.reply_from_now(Reply::text(503, ""));
         }
-        self.post(&pods, 60 * MINUTE);
+        assert_eq!(self.try_post(labels, 60 * MINUTE), Ok(()));
 
         if does_pager_fail {
             eventually("a page fails", PATIENCE, || (self.pager.count() > first).then_some(()));
             self.jump(10 * MINUTE);
             first = self.pager.reply_from_now(Reply::text(200, ""));
         }
-        self.wait_paged(PODS_PER_WAVE - SILENCED_PER_WAVE, first);
+        eventually("all alerts are paged", PATIENCE, || {
+            let has_enough_requests = self.pager.count() >= first + paged;
+            (has_enough_requests && self.instances("firing", first).len() == paged).then_some(())
+        });
 
-        self.resolve(&pods, first);
+        assert_eq!(self.try_post(labels, -1), Ok(()));
+        self.wait_gauge("alertmanager_dispatcher_aggregation_groups", 0);
+        assert_eq!(self.instances("resolved", first), self.instances("firing", first));
     }
 
-    /// Resolves the alerts, and checks the pager's requests from the request at `first` on.
-    fn resolve(&self, labels: &[Value], first: usize) {
-        self.post(labels, -1);
-        self.wait_gauge("alertmanager_dispatcher_aggregation_groups", 0);
+    /// Fills the alerts' share, and lets people look at the storm and acknowledge it.
+    fn run_storm(&self) {
+        let storm = Vec::from_iter((0..60_000).map(storm_alert));
+        let refusal = self.try_post(&storm, 30 * MINUTE).expect_err("the share is full");
+        assert!(refusal.contains("Storm{"), "{refusal}");
+        self.load_pages();
 
-        assert_eq!(self.instances("resolved", first), self.instances("firing", first));
+        let request = json!({"filter": ["alertname=Storm"], "createdBy": "ann"});
+        let response = self.nodes[1].post("/api/v2/acknowledgements", &request);
+        assert!(response.body.contains("no memory is left for silences"), "{}", response.body);
+        self.silence(&self.nodes[1], "alertname", "Storm");
+        self.load_pages();
+    }
+
+    fn load_pages(&self) {
+        let port = self.nodes[1].port;
+        let others = ["/history", "/api/v2/silences", "/api/v2/alerts/deliveries"];
+
+        std::thread::scope(|scope| {
+            for path in ["/alerts"; 4].into_iter().chain(others) {
+                scope.spawn(move || {
+                    assert_eq!(http::get(port, path).expect("a response").status, 200, "{path}");
+                });
+            }
+        });
+    }
+
+    fn restart(&mut self, index: usize) {
+        self.check_memory();
+
+        self.nodes[index].kill();
+        self.nodes[index].start();
+        self.nodes[index].wait_ready();
+        node::until_joined(&self.nodes);
+    }
+
+    /// The program's code does not count, because the kernel can drop its pages.
+    #[track_caller]
+    fn check_memory(&self) {
+        for node in &self.nodes {
+            let pid = node.process.as_ref().expect("runs").pid();
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("runs");
+            let kib = |key| {
+                let rest = status.lines().find_map(|line| line.strip_prefix(key)).expect("listed");
+                rest.trim().trim_end_matches(" kB").parse::<usize>().expect("a number")
+            };
+
+            let peak = kib("VmHWM:") - kib("RssFile:");
+            assert!(peak < CONTAINER_KIB, "{} MiB", peak >> 10);
+        }
     }
 }
 
-/// A long label lets a few thousand pods fill the history.
+/// With a long label, a few thousand past groups would keep the alerts of an outage out.
 fn pods(numbers: Range<usize>) -> Vec<Value> {
     let pod = |number: usize| {
         json!({
             "alertname": format!("Rule{}", number % 200),
             "instance": format!("cart-{number}"),
-            "namespace": if number % PODS_PER_WAVE < SILENCED_PER_WAVE { "test" } else { "shop" },
-            "trace": format!("{number:08}").repeat(750),
+            "namespace": if number % PODS_PER_DAY < SILENCED_PER_DAY { "test" } else { "shop" },
+            "trace": format!("{number:08}").repeat(1500),
         })
     };
 
     numbers.map(pod).collect()
 }
 
+fn storm_alert(number: usize) -> Value {
+    json!({
+        "alertname": "Storm",
+        "namespace": format!("team-{}", number % 40),
+        "pod": format!("cart-7c9f6d5b8-{number:08}"),
+        "image": format!("{number:08}").repeat(100),
+    })
+}
+
 #[test]
-fn an_outage_after_eight_days_of_changing_pods_is_delivered_whole_level_2() {
-    let mut site = AgeingNode::start();
+fn three_small_nodes_outlive_two_weeks_of_churn_a_storm_and_restarts_level_2() {
+    let mut site = Site::start();
 
-    for day in 0..8 {
-        site.silence("namespace", "test");
-        site.run_wave(2 * day, day == 3);
-        site.run_wave(2 * day + 1, false);
+    for day in 0..14 {
+        site.silence(&site.nodes[0], "namespace", "test");
+        let pods = pods(day * PODS_PER_DAY..(day + 1) * PODS_PER_DAY);
+        site.run_outage(&pods, PODS_PER_DAY - SILENCED_PER_DAY, day == 3);
 
-        site.jump(if day < 7 { DAY } else { 180 * MINUTE });
+        site.jump(DAY);
         site.wait_gauge("tocsin_alerts_stored", 0);
+        if day % 5 == 4 {
+            site.restart(day / 5);
+        }
     }
 
-    let hosts =
-        (0..HOSTS).map(|host| json!({"alertname": "HostDown", "instance": format!("{host}")}));
-    let hosts = Vec::from_iter(hosts);
-    let first = site.pager.count();
-    site.post(&hosts, 60 * MINUTE);
-    site.wait_paged(HOSTS, first);
-    site.resolve(&hosts, first);
+    site.run_storm();
+    (0..3).for_each(|index| site.restart(index));
+    site.jump(DAY);
+    site.wait_gauge("tocsin_alerts_stored", 0);
 
-    let findings = site.node.json("/api/v2/status/health")["findings"].to_string();
-    assert!(!findings.contains("limit_reached"), "{findings}");
+    let host = |host| json!({"alertname": "HostDown", "instance": format!("{host}")});
+    site.run_outage(&Vec::from_iter((0..HOSTS).map(host)), HOSTS, false);
+    site.check_memory();
+
+    let history = site.nodes[2].json("/api/v2/history/alerts?filter=alertname=HostDown&limit=1000");
+    assert_eq!(history.as_array().map(Vec::len), Some(HOSTS));
 }

@@ -5,6 +5,7 @@ pub(crate) mod change;
 pub(crate) mod clocks;
 pub(crate) mod error;
 pub(crate) mod hlc;
+pub(crate) mod keys;
 pub(crate) mod lock;
 pub(crate) mod mono;
 pub(crate) mod options;

@@ -9,6 +9,9 @@ use std::time::Duration;
 use clap::{ArgAction, Args, Command, FromArgMatches as _};
 use tocsin_service::duration::flag_duration as duration;
 
+/// The default and the maximum of [`Options::queue_bytes`].
+pub(crate) const QUEUE_MAX_BYTES: usize = 64 << 20;
+
 /// When a write counts as on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyncMode {
@@ -90,6 +93,9 @@ pub struct Options {
     /// When a write counts as on disk.
     #[arg(skip)]
     pub sync: SyncMode,
+    /// Limit of the records that wait for the disk, and of those that wait for a peer.
+    #[arg(skip = QUEUE_MAX_BYTES)]
+    pub queue_bytes: usize,
     /// What `tls_config` and `secret_file` held at the start.
     #[arg(skip)]
     pub trust: Trust,

@@ -202,11 +202,13 @@ impl Core {
     /// The link to a peer, made if absent.
     pub(crate) fn link(&self, id: &str) -> Arc<Link> {
         let mut links = lock(&self.links);
-        Arc::clone(
-            links.entry(id.to_owned()).or_insert_with(|| {
-                Arc::new(Link::new(id, Arc::clone(&self.counts.messages_pruned)))
-            }),
-        )
+        Arc::clone(links.entry(id.to_owned()).or_insert_with(|| {
+            Arc::new(Link::new(
+                id,
+                self.options.queue_bytes,
+                Arc::clone(&self.counts.messages_pruned),
+            ))
+        }))
     }
 
     /// Writes, stores and pushes records; returns what to wait for.

@@ -1,10 +1,8 @@
 //! Start of a node: identity, stored records, shared state, the cluster's thread.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, Weak};
 
-use bytes::Bytes;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::cadence::Cadence;
 use tocsin_service::memory;
@@ -20,7 +18,7 @@ use crate::base::error::{ClusterError, StoreError};
 use crate::base::hlc::hlc_ms;
 use crate::base::mono;
 use crate::base::options::Options;
-use crate::base::record::{Kind, Record};
+use crate::base::record::{Kind, Record, kind};
 use crate::core::Core;
 use crate::core::net::Net;
 use crate::members::ingest_gap::IngestGap;
@@ -56,7 +54,7 @@ fn open_store(
     let now_ms = clock.now().as_millisecond();
     let (live, wall) = (Arc::clone(state), Arc::clone(clock));
     let source: Source = Arc::new(move |visit| live.each(wall.now().as_millisecond(), visit));
-    let log = load(state, now_ms, |load| Log::open(dir, options.sync, load, source, counts))?;
+    let log = load(state, now_ms, |load| Log::open(dir, options, load, source, counts))?;
     let files = log.corrupt_files();
     if files > 0 {
         warn!(
@@ -73,26 +71,22 @@ fn load<T>(
     now_ms: i64,
     read: impl FnOnce(&mut dyn FnMut(Record) -> bool) -> T,
 ) -> T {
-    let mut expired: BTreeMap<(Kind, Bytes), Record> = BTreeMap::new();
-    // Stored records were written before now, also if the clock has been reset.
-    let merge = |record: &Record| state.merge(record, now_ms.max(hlc_ms(record.stamp.hlc)));
     let mut load = |record: Record| {
-        let merged = merge(&record);
-        if merged == Merged::Expired {
-            let newest = expired.entry((record.kind, record.key.clone())).or_insert(record.clone());
-            if newest.stamp < record.stamp {
-                *newest = record;
-            }
+        let written_ms = hlc_ms(record.stamp.hlc);
+
+        // Whether an expired alert is needed depends on records that come later. Until then, the
+        // table holds the alert in less memory than its record takes.
+        if record.kind == kind::ALERT && record.is_expired(now_ms) {
+            state.merge(&record, written_ms.min(record.expires_at_ms.saturating_sub(1)));
+            return false;
         }
-        merged == Merged::Won { is_new: true }
+
+        // Stored records were written before now, also if the clock has been reset.
+        state.merge(&record, now_ms.max(written_ms)) == Merged::Won { is_new: true }
     };
     let result = read(&mut load);
 
-    for record in expired.into_values() {
-        if let Some(expires_at_ms) = state.kept_until(&record, now_ms) {
-            merge(&Record { expires_at_ms, ..record });
-        }
-    }
+    state.expire_loaded_alerts(now_ms);
     result
 }
 
@@ -213,11 +207,12 @@ impl Core {
 mod tests {
     use std::fmt::{Debug, Write};
 
+    use bytes::Bytes;
     use tocsin_service::clock::SystemClock;
     use tracing::{Event, Level, Metadata, Subscriber, field::Field, span};
 
     use super::*;
-    use crate::base::record::{Stamp, kind};
+    use crate::base::record::Stamp;
     use crate::state::{Malformed, OpaqueTable};
 
     /// Collects the fields of warnings, a line each.

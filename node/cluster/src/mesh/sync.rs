@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use tokio::sync::mpsc;
 
+use crate::base::keys::Keys;
 use crate::base::record::{self, Kind, Record, kind};
 use crate::core::Replica;
 use crate::state::BUCKETS;
@@ -38,9 +39,11 @@ pub(crate) struct Round {
     pub(crate) missing: Vec<(Kind, usize)>,
 }
 
-/// Alerts and silences come before the log, whose entries refer to them.
-fn order(kind: Kind) -> (bool, Kind) {
-    (kind != kind::ALERT && kind != kind::SILENCE, kind)
+/// A kind comes before the kinds that refer to it. Horizons say which records have been evicted.
+fn order(kind: Kind) -> (usize, Kind) {
+    let first = [kind::HORIZON, kind::ALERT, kind::SILENCE, kind::LEDGER];
+
+    (first.iter().position(|one| *one == kind).unwrap_or(first.len()), kind)
 }
 
 fn roots(replica: &dyn Replica) -> HashMap<Kind, u64> {
@@ -110,25 +113,6 @@ async fn begin_kind(
     }
     round.missing.push((kind, round.repaired - before));
     Ok(())
-}
-
-/// Keys in one buffer, since there may be hundreds of thousands.
-#[derive(Default)]
-struct Keys {
-    text: Vec<u8>,
-    ends: Vec<usize>,
-}
-
-impl Keys {
-    fn push(&mut self, key: &[u8]) {
-        self.text.extend_from_slice(key);
-        self.ends.push(self.text.len());
-    }
-
-    fn get(&self, place: usize) -> &[u8] {
-        let from = place.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.text[from..self.ends[place]]
-    }
 }
 
 /// This side's records in the buckets that differ.

@@ -23,7 +23,7 @@ use crate::base::change::Change;
 use crate::base::error::StoreError;
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::base::options::SyncMode;
+use crate::base::options::{Options, QUEUE_MAX_BYTES, SyncMode};
 use crate::base::record::Record;
 
 /// Bounds of the wait for more appends before a write. Even on a fast disk, a write with its sync costs as much CPU as several posts.
@@ -37,9 +37,7 @@ const RESERVE_STEP: u64 = 1024 * 1024;
 /// Zeros of one write. Linux caches a file in blocks as large as its writes, and counts a whole
 /// block as written at each sync.
 const ZEROS_BYTES: u64 = 8 * 1024;
-/// Limit of queued bytes; appends beyond it are refused, and a snapshot stores them.
-const QUEUE_BYTES: usize = 64 * 1024 * 1024;
-const _: () = assert!(QUEUE_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
+const _: () = assert!(QUEUE_MAX_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
 /// A snapshot is written at least this often when anything was appended.
 const SNAPSHOT_EVERY: Duration = Duration::from_secs(15 * 60);
 /// Pause after a failed snapshot or segment.
@@ -54,6 +52,8 @@ pub(crate) struct Log {
 struct Shared {
     dir: PathBuf,
     sync: SyncMode,
+    /// Appends beyond this limit are refused, and a snapshot stores them.
+    queue_bytes: usize,
     queue: Mutex<Queue>,
     wake: Condvar,
     facts: Mutex<StoreFacts>,
@@ -85,7 +85,7 @@ impl Log {
     /// as after a later failure.
     pub(crate) fn open(
         dir: &Path,
-        sync: SyncMode,
+        options: &Options,
         visit: &mut dyn FnMut(Record) -> bool,
         source: Source,
         counts: StoreCounts,
@@ -102,13 +102,13 @@ impl Log {
             Err(error) if !dir::cannot_grow(&error) => return Err(StoreError::io(dir)(error)),
             segment => segment,
         };
-        Self::start(dir, sync, &found, segment, source, counts)
+        Self::start(dir, options, &found, segment, source, counts)
     }
 
     /// Starts the writer. A first segment that could not be made is handled like a later failure.
     fn start(
         dir: &Path,
-        sync: SyncMode,
+        options: &Options,
         found: &Found,
         segment: io::Result<Segment>,
         source: Source,
@@ -119,7 +119,8 @@ impl Log {
         let facts = StoreFacts { healthy: true, log_bytes: found.sizes.log_bytes, snapshots: 0 };
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
-            sync,
+            sync: options.sync,
+            queue_bytes: options.queue_bytes,
             queue: Mutex::default(),
             wake: Condvar::new(),
             facts: Mutex::new(facts),
@@ -149,7 +150,7 @@ impl Store for Log {
 
         let size: usize = changes.iter().map(|change| change.record.size()).sum();
         let mut queue = lock(&self.shared.queue);
-        if queue.closed || QUEUE_BYTES < queue.bytes + size {
+        if queue.closed || self.shared.queue_bytes < queue.bytes + size {
             queue.overflown = true;
             drop(queue);
             return notice.into_iter().for_each(|notice| (notice.call)(false));
@@ -636,7 +637,7 @@ mod tests {
             found.push(record);
             false
         };
-        let log = Log::open(dir, SyncMode::Group, &mut visit, source, counts());
+        let log = Log::open(dir, &Options::default(), &mut visit, source, counts());
         (log.unwrap(), found)
     }
 
@@ -822,7 +823,14 @@ mod tests {
     fn a_log_of_new_records_gets_no_snapshot_also_after_a_start() {
         let dir = tempfile::tempdir().unwrap();
         let open_as = |is_new: bool| {
-            Log::open(dir.path(), SyncMode::Off, &mut |_| is_new, nothing(), counts()).unwrap()
+            Log::open(
+                dir.path(),
+                &Options { sync: SyncMode::Off, ..Options::default() },
+                &mut |_| is_new,
+                nothing(),
+                counts(),
+            )
+            .unwrap()
         };
         let segments = || dir::numbers(dir.path(), "wal-").unwrap();
         let (log, body) = (open_as(true), Bytes::from(vec![1; 1 << 20]));
@@ -917,7 +925,8 @@ mod tests {
         let source: Source = Arc::new(|visit| (0..3).for_each(|n| visit(record(n))));
         let found = load::load(dir.path(), &mut |_| {}).unwrap();
         let full = Err(io::ErrorKind::StorageFull.into());
-        let log = Log::start(dir.path(), SyncMode::Group, &found, full, source, counts()).unwrap();
+        let log =
+            Log::start(dir.path(), &Options::default(), &found, full, source, counts()).unwrap();
         wait_for_snapshot(&log);
         assert!(log.facts().healthy && log.shared.counts.errors.get() == 1);
         append(&log, &[record(3)]);
@@ -933,6 +942,7 @@ mod tests {
             activity: DiskActivity::default(),
             dir: dir.path().to_owned(),
             sync: SyncMode::Group,
+            queue_bytes: QUEUE_MAX_BYTES,
             queue: Mutex::default(),
             wake: Condvar::new(),
             facts: Mutex::default(),

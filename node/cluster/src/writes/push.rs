@@ -15,14 +15,14 @@ use crate::base::mono;
 use crate::base::record::Kind;
 
 /// A longer queue is dropped; a digest sync sends what it held.
-const QUEUE_BYTES: usize = 64 * 1024 * 1024;
-/// The same limit in batches.
 const QUEUE_BATCHES: usize = 200_000;
 
 /// The queue to one peer.
 pub(crate) struct Link {
     pub(crate) id: String,
     live: AtomicBool,
+    /// A larger queue is dropped, as by [`QUEUE_BATCHES`].
+    queue_bytes: usize,
     /// Woken when something is to be sent.
     pub(crate) wake: Notify,
     /// Woken when a digest sync is due.
@@ -57,10 +57,11 @@ pub(crate) struct LinkFacts {
 }
 
 impl Link {
-    pub(crate) fn new(id: &str, pruned: Arc<Counter>) -> Self {
+    pub(crate) fn new(id: &str, queue_bytes: usize, pruned: Arc<Counter>) -> Self {
         Self {
             id: id.to_owned(),
             live: AtomicBool::new(false),
+            queue_bytes,
             wake: Notify::new(),
             sync_wake: Notify::new(),
             inner: Mutex::default(),
@@ -123,7 +124,7 @@ impl Link {
         }
         inner.unacked.push_back((seq, mono::now()));
         inner.waits.extend(wait.map(|wait| (seq, wait)));
-        if QUEUE_BYTES < inner.bytes || QUEUE_BATCHES < inner.queue.len() {
+        if self.queue_bytes < inner.bytes || QUEUE_BATCHES < inner.queue.len() {
             self.pruned.add(inner.queue.len() as u64);
             inner.forget();
             inner.sync_requested = true;
@@ -224,7 +225,7 @@ mod tests {
     }
 
     fn open() -> Link {
-        let link = Link::new("b", Arc::default());
+        let link = Link::new("b", 1 << 20, Arc::default());
         link.open();
         link.set_live(true);
         link

@@ -48,6 +48,12 @@ impl GroupKeys {
         entry.or_insert_with(|| (hash, key.into())).get().clone()
     }
 
+    /// Whether a group or a record has had this key since the last [`GroupKeys::sweep`].
+    #[must_use]
+    pub fn contains(&self, key: &str) -> bool {
+        self.lock().find(self.hash(key), |(_, text)| **text == *key).is_some()
+    }
+
     /// Estimated memory of the keys that are not in `current`.
     #[must_use]
     pub fn past_bytes(&self, current: &KeySet) -> usize {

@@ -148,7 +148,10 @@ impl Ledger {
 
     /// Gives the next incident its key. An open incident keeps the one it has.
     pub fn choose_key_suffix(&mut self, suffix: &str, moment: Moment) {
-        if self.key_suffix() != suffix && !self.may_have_incident() {
+        // The suffix of an evicted ledger would win against none.
+        let must_store = self.evicted > Moment::NEVER && self.key_suffix.is_none();
+
+        if (must_store || self.key_suffix() != suffix) && !self.may_have_incident() {
             self.key_suffix = Some((moment, suffix.to_owned()));
         }
     }

@@ -67,6 +67,15 @@ impl Wake for Wakeup {
     }
 }
 
+/// Does long work on this thread, while another thread takes over the event loop. A runtime with
+/// one thread, as in tests, waits instead.
+pub fn in_place<R>(work: impl FnOnce() -> R) -> R {
+    match tokio::runtime::Handle::current().runtime_flavor() {
+        tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

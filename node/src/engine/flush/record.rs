@@ -33,6 +33,7 @@ impl Flush {
         // Read first: an alert counts as seen once its row has been touched.
         let owed = self.owed_between_ticks(&view.ledger, group);
 
+        view.end_evicted_outages(&shared.tables, &batch.members, moment);
         view.ledger.note_gaps(&self.found.gaps, group, &policy, moment);
         for (hash, at) in &self.found.unacknowledged {
             view.ledger.mark_stale(*hash, *at, moment);

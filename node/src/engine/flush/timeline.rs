@@ -203,8 +203,7 @@ impl Shared {
         if outdated.is_empty() {
             return;
         }
-        let expires_at =
-            time::add(self.clock.now(), timeline::kept_for(self.tables.timelines.len()));
+        let expires_at = time::add(self.clock.now(), timeline::KEPT_FOR);
         let labels = group.labels.read(group.key);
         let mut drafts = Vec::with_capacity(outdated.len());
         for (Seen { member, key, .. }, mut timeline, is_old) in outdated {

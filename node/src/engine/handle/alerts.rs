@@ -1,5 +1,7 @@
 //! Posts and queries of alerts, groups and heartbeats.
 
+use std::sync::Arc;
+
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -147,13 +149,30 @@ impl Handle {
     }
 
     /// For each of these alerts, firing or resolved, its state at every integration.
-    pub(crate) fn deliveries(&self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
-        DeliveryReader::new(&self.shared).with_past(alerts)
+    pub(crate) fn deliveries(
+        &self,
+        alerts: Vec<Fingerprint>,
+    ) -> impl Iterator<Item = Vec<Delivery>> + use<> {
+        let shared = Arc::clone(&self.shared);
+        let together = shared.options.memory.deliveries_together();
+
+        (0..alerts.len()).step_by(together).flat_map(move |start| {
+            DeliveryReader::new(&shared)
+                .with_past(&alerts[start..alerts.len().min(start + together)])
+        })
     }
 
-    /// The same without the groups that the alerts have left.
-    pub(crate) fn current_deliveries(&self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
-        DeliveryReader::new(&self.shared).of_alerts(alerts)
+    /// The same for one alert.
+    pub(crate) fn deliveries_of(&self, alert: Fingerprint) -> Vec<Delivery> {
+        self.deliveries(vec![alert]).flatten().collect()
+    }
+
+    /// As [`Handle::deliveries`], without the groups that the alerts have left.
+    pub(crate) fn current_deliveries(
+        &self,
+        alerts: &[Fingerprint],
+    ) -> impl Iterator<Item = Vec<Delivery>> {
+        self.shared.current_deliveries(alerts)
     }
 
     /// The same for all alerts of a group, by integration.

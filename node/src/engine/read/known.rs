@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hashbrown::HashSet;
 use tocsin_core::label::{Fingerprint, Labels};
-use tocsin_core::{time, timeline};
+use tocsin_core::time;
 
 use super::query::{self, AlertQuery};
 use crate::engine::state::Shared;
@@ -35,7 +35,7 @@ impl Shared {
         }
 
         let now = self.clock.now();
-        let period = timeline::kept_for(self.tables.timelines.len());
+        let period = self.history_period();
         let firing: HashSet<_> = firing.into_iter().collect();
 
         for (labels, written_at) in self.tables.timelines.labels(|alert| !firing.contains(&alert)) {

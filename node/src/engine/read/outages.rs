@@ -231,7 +231,7 @@ impl Shared {
     }
 
     fn expired(&self, period: Period) -> Option<Period> {
-        let kept_for = timeline::kept_for(self.tables.timelines.len());
+        let kept_for = self.history_period();
         let oldest = time::sub(self.clock.now(), kept_for);
 
         (time::since(oldest, period.from) > kept_for / 100)
@@ -239,7 +239,7 @@ impl Shared {
     }
 
     fn gaps(&self, found: &FoundOutages) -> Vec<String> {
-        let kept_for = timeline::kept_for(self.tables.timelines.len());
+        let kept_for = self.history_period();
         let mut gaps = Vec::new();
 
         if self.history_limit().is_some() {

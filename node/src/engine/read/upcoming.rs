@@ -5,7 +5,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 
-use super::deliveries::DeliveryReader;
 use super::deliveries::state::Delivery;
 use crate::engine::state::Shared;
 
@@ -31,8 +30,10 @@ impl Shared {
     pub(in crate::engine) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
         let is_same_group = |one: &Delivery, next: &Delivery| one.target.group == next.target.group;
 
-        let deliveries = DeliveryReader::new(self).of_alerts(alerts);
-        deliveries.iter().flat_map(|all| all.chunk_by(is_same_group)).filter_map(upcoming).collect()
+        let of_alert =
+            |all: Vec<Delivery>| Vec::from_iter(all.chunk_by(is_same_group).filter_map(upcoming));
+
+        self.current_deliveries(alerts).flat_map(of_alert).collect()
     }
 }
 

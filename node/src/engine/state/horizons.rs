@@ -7,6 +7,7 @@ use tocsin_cluster::{Table, Writer, backup};
 use tocsin_core::time;
 
 use super::Shared;
+use crate::engine::tables::evictions::Evictable;
 use crate::engine::tables::horizons::{Horizon, HorizonTable};
 
 /// Sources resend their alerts within this time after a migration.
@@ -79,6 +80,7 @@ impl Shared {
 
         horizons.get(Horizon::Start).is_some_and(|start| start <= starts_at)
             && horizons.get(Horizon::Refusal(alertname)) < Some(starts_at)
+            && self.tables.evictions.before(Evictable::PastGroups) < Some(starts_at)
     }
 
     pub(in crate::engine) fn migration_wait(&self, now: Timestamp) -> Option<MigrationWait> {

@@ -227,8 +227,8 @@ impl Shared {
         self.note_that_up();
         self.store_expiries(None);
         self.tables.group_keys.sweep();
-        self.charge_past_groups();
         self.tables.silences.retire_unlisted();
+        self.evict();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.tables.alerts.take_expired(self.clock.now()) {
             self.tables.silences.forget(alert);

@@ -15,6 +15,7 @@ use tocsin_core::nflog::{Entry, EntryKey, Reason};
 use tocsin_core::time;
 
 use super::body;
+use super::evictions::Evictions;
 use super::history_body::{AttemptBody, HistoryBody, UnconfirmedBody};
 use super::keyed::{self, KeyedRows};
 use super::ledger::Addressee;
@@ -127,8 +128,8 @@ impl Latest {
 }
 
 impl HistoryTable {
-    pub(in crate::engine) fn new(group_keys: &Arc<GroupKeys>) -> Self {
-        let rows = Mutex::new(KeyedRows::new(Arc::clone(group_keys)));
+    pub(in crate::engine) fn new(group_keys: &Arc<GroupKeys>, evictions: &Evictions) -> Self {
+        let rows = Mutex::new(KeyedRows::new(group_keys, evictions));
         Self { rows, latest: Mutex::default(), version: AtomicU64::new(0) }
     }
 
@@ -177,11 +178,19 @@ impl HistoryTable {
 
     /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
     pub fn all(&self) -> impl Iterator<Item = (String, History)> {
-        let keys = self.lock().keys().filter(|key| keyed::split(key).0 != TEST_GROUP);
-        keys.filter_map(|key| {
-            let history = stored(&self.lock().get(&key)?.value)?.history;
-            Some((key, history))
-        })
+        self.sorted_keys().filter_map(|key| self.by_text(&key).map(|history| (key, history)))
+    }
+
+    /// The texts of the keys of [`HistoryTable::all`].
+    pub(crate) fn sorted_keys(&self) -> impl Iterator<Item = String> + use<> {
+        let mut parts = self.lock().key_parts(&|_| true);
+        parts.sort_unstable();
+
+        parts.into_iter().filter(|[group, _]| **group != *TEST_GROUP).map(|parts| parts.concat())
+    }
+
+    pub(crate) fn by_text(&self, key: &str) -> Option<History> {
+        Some(stored(&self.lock().get(key)?.value)?.history)
     }
 
     /// The last results of an integration, which may be a fallback.
@@ -260,6 +269,14 @@ impl HistoryTable {
         }
     }
 
+    /// See [`KeyedRows::evicted_keys`].
+    pub(in crate::engine) fn evicted_keys(
+        &self,
+        kept: &KeySet,
+    ) -> impl Iterator<Item = String> + use<> {
+        self.lock().evicted_keys(kept)
+    }
+
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Box<[u8]>>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -286,6 +303,10 @@ impl Table for HistoryTable {
         merged.history = merged.history.merged(&stored(&older.body)?.history)?;
         let unconfirmed = UnconfirmedBody::decode(&*newer.body).ok()?.unconfirmed;
         Some(encode(&merged, unconfirmed))
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        self.lock().is_evicted(record)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
@@ -390,7 +411,7 @@ mod tests {
 
     #[test]
     fn an_integration_fails_until_it_takes_something_of_any_group() {
-        let histories = HistoryTable::new(&Arc::default());
+        let histories = super::super::Tables::default().history;
         let failing = || {
             let latest = histories.latest.lock().unwrap();
             let failing = latest[":ops/webhook/1"].failing.as_ref();

@@ -12,12 +12,14 @@ use tocsin_cluster::{Kind, Record, Stamp};
 use tocsin_core::group::{ByKey, GroupKeys, KeySet};
 
 use super::body;
+use super::evictions::{Evictable, Evictions, written_at};
 
 /// The rows of one kind of record. Keys are bytes, as in [`tocsin_cluster::Table`]; one that is no text has no row.
 pub(super) struct KeyedRows<V> {
     /// By the second part of [`split`]; none is empty.
     by_integration: HashMap<Arc<str>, ByKey<Box<KeyedRow<V>>>>,
     group_keys: Arc<GroupKeys>,
+    evictions: Evictions,
 }
 
 /// A record whose body is `value`.
@@ -29,8 +31,10 @@ pub(super) struct KeyedRow<V> {
 }
 
 impl<V> KeyedRows<V> {
-    pub(super) fn new(group_keys: Arc<GroupKeys>) -> Self {
-        Self { by_integration: HashMap::new(), group_keys }
+    pub(super) fn new(group_keys: &Arc<GroupKeys>, evictions: &Evictions) -> Self {
+        let group_keys = Arc::clone(group_keys);
+
+        Self { by_integration: HashMap::new(), group_keys, evictions: evictions.clone() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -46,6 +50,22 @@ impl<V> KeyedRows<V> {
         let row_bytes = OVERHEAD_BYTES + size_of::<KeyedRow<V>>();
         let past = self.rows().filter(|row| !current.contains(&row.group_key));
         past.map(|row| row_bytes + heap_bytes(&row.value)).sum()
+    }
+
+    /// The keys of the evicted rows: those before the horizon whose groups are not in `kept`.
+    pub(super) fn evicted_keys(&self, kept: &KeySet) -> impl Iterator<Item = String> + use<V> {
+        let before = self.evictions.before(Evictable::PastGroups);
+        let is_evicted = |row: &KeyedRow<V>| {
+            Some(written_at(row.stamp)) < before && !kept.contains(&row.group_key)
+        };
+
+        self.key_parts(&is_evicted).into_iter().map(|parts| parts.concat())
+    }
+
+    /// See [`tocsin_cluster::Table::is_evicted`].
+    pub(super) fn is_evicted(&self, record: &Record) -> bool {
+        self.evictions.covers(Evictable::PastGroups, written_at(record.stamp))
+            && str::from_utf8(&record.key).is_ok_and(|key| !self.group_keys.contains(split(key).0))
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&KeyedRow<V>> {
@@ -64,10 +84,16 @@ impl<V> KeyedRows<V> {
 
     /// All keys, for readers that give up the lock between rows. Each text is made when it is asked for.
     pub(super) fn keys(&self) -> impl Iterator<Item = String> + use<V> {
+        self.key_parts(&|_| true).into_iter().map(|parts| parts.concat())
+    }
+
+    /// The two parts of [`split`] for the keys of the wanted rows. No text is copied.
+    pub(super) fn key_parts(&self, is_wanted: &dyn Fn(&KeyedRow<V>) -> bool) -> Vec<[Arc<str>; 2]> {
         let parts = self.by_integration.iter().flat_map(|(integration, rows)| {
-            rows.iter().map(|(_, row)| [Arc::clone(&row.group_key), Arc::clone(integration)])
+            let wanted = rows.iter().filter(|(_, row)| is_wanted(row));
+            wanted.map(|(_, row)| [Arc::clone(&row.group_key), Arc::clone(integration)])
         });
-        Vec::from_iter(parts).into_iter().map(|parts| parts.concat())
+        parts.collect()
     }
 
     /// Answers the value that is replaced.
@@ -152,7 +178,9 @@ mod tests {
         fn rows_are_a_map_whatever_the_keys(
             steps in prop::collection::vec(("[}:aé]{0,5}", any::<Option<u8>>()), 0..40)
         ) {
-            let (mut rows, mut map) = (KeyedRows::new(Arc::default()), BTreeMap::new());
+            let evictions = crate::engine::Tables::default().evictions;
+            let mut rows = KeyedRows::new(&Arc::default(), &evictions);
+            let mut map = BTreeMap::new();
             for (key, value) in steps {
                 let (bytes, stamp) = (Bytes::from(key.clone()), Stamp::default());
                 match value {

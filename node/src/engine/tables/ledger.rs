@@ -15,6 +15,7 @@ use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_service::host;
 use tokio::sync::Notify;
 
+use super::evictions::{Evictable, Evictions, written_at};
 use super::{body, ledger_body};
 
 /// The integration that a ledger was written for.
@@ -82,6 +83,7 @@ impl StoredLedger {
 pub(in crate::engine) struct LedgerTable {
     inner: Mutex<LedgerRows>,
     group_keys: Arc<GroupKeys>,
+    evictions: Evictions,
     changed: Notify,
 }
 
@@ -94,8 +96,13 @@ struct LedgerRows {
 }
 
 impl LedgerTable {
-    pub(super) fn new(group_keys: &Arc<GroupKeys>) -> Self {
-        Self { inner: Mutex::default(), group_keys: Arc::clone(group_keys), changed: Notify::new() }
+    pub(super) fn new(group_keys: &Arc<GroupKeys>, evictions: &Evictions) -> Self {
+        Self {
+            inner: Mutex::default(),
+            group_keys: Arc::clone(group_keys),
+            evictions: evictions.clone(),
+            changed: Notify::new(),
+        }
     }
 
     pub(in crate::engine) fn of_group(&self, group_key: &str) -> Vec<StoredLedger> {
@@ -120,6 +127,31 @@ impl LedgerTable {
         let bytes = |stored: &StoredLedger| LEDGER_BYTES + stored.body.len();
 
         past.map(|(_, ledgers)| GROUP_BYTES + ledgers.iter().map(bytes).sum::<usize>()).sum()
+    }
+
+    /// The groups that are not in `current`, each with the time of its last write.
+    pub(in crate::engine) fn past_groups(&self, current: &KeySet) -> Vec<(Timestamp, Arc<str>)> {
+        let inner = self.inner.lock();
+        let past = inner.by_group.iter().filter(|(key, _)| !current.contains(key));
+
+        past.filter_map(|(key, ledgers)| Some((last_write(ledgers)?, Arc::clone(key)))).collect()
+    }
+
+    /// Evicts all ledgers of a group, unless one has been written since `before`. A part of them
+    /// would change what an integration inherits.
+    pub(in crate::engine) fn evict(
+        &self,
+        writer: &mut Writer<'_>,
+        group_key: &str,
+        before: Timestamp,
+    ) {
+        let ledgers = self.of_group(group_key);
+
+        if last_write(&ledgers) < Some(before) {
+            for stored in ledgers {
+                writer.evict(kind::LEDGER, stored.addressee.key(group_key).as_bytes());
+            }
+        }
     }
 
     /// The hashes of the alerts that some ledger needs.
@@ -218,6 +250,10 @@ impl LedgerTable {
     }
 }
 
+fn last_write(ledgers: &[StoredLedger]) -> Option<Timestamp> {
+    ledgers.iter().map(|stored| written_at(stored.stamp)).max()
+}
+
 impl Table for LedgerTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         self.find(key).map(|stored| (stored.stamp, stored.expires_at_ms))
@@ -244,6 +280,12 @@ impl Table for LedgerTable {
         let newer = ledger.clone();
         ledger.merge(older);
         (ledger != newer).then(|| ledger_body::encode(&ledger))
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        self.evictions.covers(Evictable::PastGroups, written_at(record.stamp))
+            && Addressee::parse(&record.key).is_some_and(|(_, key)| !self.group_keys.contains(key))
+            && ledger_body::decode(&record.body).is_ok_and(|ledger| ledger.is_finished())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {

@@ -44,6 +44,8 @@ struct LedgerBody {
     key_suffix: Option<String>,
     #[prost(uint64, tag = "14")]
     stale_at: u64,
+    #[prost(uint64, tag = "15")]
+    evicted: u64,
 }
 
 #[derive(Message)]
@@ -147,6 +149,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
     body::encode(&LedgerBody {
         rows: rows.collect(),
         pruned: ledger.pruned.0,
+        evicted: ledger.evicted.0,
         flushed_at: ledger.flushed_at.map(Time::from),
         withheld_at: ledger.withheld_at.map(Time::from),
         attempt: ledger.attempt.as_ref().map(|attempt| LastAttemptBody {
@@ -197,6 +200,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
     Ok(Ledger {
         rows: rows.collect(),
         pruned: Moment(ledger.pruned),
+        evicted: Moment(ledger.evicted),
         flushed_at: body::optional_moment(ledger.flushed_at, "flushed_at")?,
         withheld_at: body::optional_moment(ledger.withheld_at, "withheld_at")?,
         attempt: ledger.attempt.map(decode_attempt).transpose()?,

@@ -3,6 +3,7 @@
 mod alert_body;
 pub(super) mod alerts;
 pub(super) mod body;
+pub(super) mod evictions;
 pub(super) mod heartbeat_body;
 pub(super) mod history;
 mod history_body;
@@ -24,13 +25,13 @@ pub(super) mod timeline;
 pub(super) mod timeline_body;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tocsin_cluster::{Kind, OpaqueTable, Table, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_service::clock::Clock;
 
 use alerts::AlertTable;
+use evictions::Evictions;
 use history::HistoryTable;
 use horizons::HorizonTable;
 use ledger::LedgerTable;
@@ -40,11 +41,13 @@ use reloads::ReloadTable;
 use silences::SilenceTable;
 use timeline::TimelineTable;
 
+use crate::options::Options;
+
 /// The tables. They exist before the cluster, which fills them from the disk.
 #[derive(Clone)]
 pub struct Tables {
     pub(super) alerts: Arc<AlertTable>,
-    pub(super) silences: Arc<SilenceTable>,
+    pub(crate) silences: Arc<SilenceTable>,
     pub(super) log: Arc<LogTable>,
     pub(super) ledgers: Arc<LedgerTable>,
     pub(super) history: Arc<HistoryTable>,
@@ -53,19 +56,33 @@ pub struct Tables {
     pub(super) heartbeats: Arc<OpaqueTable>,
     pub(super) reloads: Arc<ReloadTable>,
     pub(super) horizons: HorizonTable,
+    pub(super) evictions: Evictions,
     pub(super) group_keys: Arc<GroupKeys>,
 }
 
+#[cfg(test)]
+impl Default for Tables {
+    fn default() -> Self {
+        let clock: Arc<dyn Clock> = Arc::new(tocsin_service::clock::SystemClock);
+
+        Self::new(&clock, &Options::default())
+    }
+}
+
 impl Tables {
-    /// Empty tables. `retention` is `--data.retention`.
+    /// Empty tables.
     #[must_use]
-    pub fn new(clock: &Arc<dyn Clock>, retention: Duration) -> Self {
+    pub fn new(clock: &Arc<dyn Clock>, options: &Options) -> Self {
+        let horizons = HorizonTable::new();
+        let evictions = Evictions::new(&horizons, clock, options.notify_max_delay);
+
         let group_keys = Arc::default();
-        let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys));
-        let history = Arc::new(HistoryTable::new(&group_keys));
+        let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys, &evictions));
+        let history = Arc::new(HistoryTable::new(&group_keys, &evictions));
         let notified =
-            Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys));
-        let ledgers = Arc::new(LedgerTable::new(&group_keys));
+            NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys, &evictions);
+        let notified = Arc::new(notified);
+        let ledgers = Arc::new(LedgerTable::new(&group_keys, &evictions));
         let alerts = Arc::new(AlertTable::new(
             Arc::clone(clock),
             Arc::clone(&notified),
@@ -73,15 +90,20 @@ impl Tables {
         ));
         Self {
             alerts,
-            silences: Arc::new(SilenceTable::new(Arc::clone(clock), retention)),
+            silences: Arc::new(SilenceTable::new(
+                Arc::clone(clock),
+                options.data_retention,
+                &evictions,
+            )),
             log,
             ledgers,
             history,
             notified,
-            timelines: Arc::default(),
+            timelines: Arc::new(TimelineTable::new(&evictions)),
             heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
-            horizons: HorizonTable::new(),
+            horizons,
+            evictions,
             group_keys,
         }
     }

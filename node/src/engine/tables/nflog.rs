@@ -15,6 +15,7 @@ use tocsin_core::time::PackedTime;
 use tocsin_service::clock::Clock;
 
 use super::body;
+use super::evictions::Evictions;
 use super::keyed::{KeyedRow, KeyedRows};
 use super::nflog_body::{DataBody, DataValueBody, LogBody, ReceiverBody};
 
@@ -36,8 +37,12 @@ pub struct Logged {
 }
 
 impl LogTable {
-    pub(in crate::engine) fn new(clock: Arc<dyn Clock>, group_keys: &Arc<GroupKeys>) -> Self {
-        Self { rows: Mutex::new(KeyedRows::new(Arc::clone(group_keys))), clock }
+    pub(in crate::engine) fn new(
+        clock: Arc<dyn Clock>,
+        group_keys: &Arc<GroupKeys>,
+        evictions: &Evictions,
+    ) -> Self {
+        Self { rows: Mutex::new(KeyedRows::new(group_keys, evictions)), clock }
     }
 
     /// The last notification of an integration for a group.
@@ -58,7 +63,7 @@ impl LogTable {
             .map(logged)
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = String> + use<> {
         self.lock().keys()
     }
 
@@ -81,10 +86,12 @@ impl LogTable {
 
     /// Every entry, each as it is when it is read.
     pub fn all(&self) -> impl Iterator<Item = (EntryKey, Logged)> {
-        let keys = self.lock().keys();
-        keys.filter_map(|key| {
-            self.lock().get(&key).and_then(|row| Some((row.value.key(&key)?, logged(row))))
-        })
+        self.keys().filter_map(|key| self.by_text(&key))
+    }
+
+    /// The entry for one of [`LogTable::keys`].
+    pub(crate) fn by_text(&self, key: &str) -> Option<(EntryKey, Logged)> {
+        self.lock().get(key).and_then(|row| Some((row.value.key(key)?, logged(row))))
     }
 
     /// The hashes of all alerts that some integration was notified of as firing.
@@ -114,6 +121,14 @@ impl LogTable {
         });
     }
 
+    /// See [`KeyedRows::evicted_keys`].
+    pub(in crate::engine) fn evicted_keys(
+        &self,
+        kept: &KeySet,
+    ) -> impl Iterator<Item = String> + use<> {
+        self.lock().evicted_keys(kept)
+    }
+
     fn lock(&self) -> MutexGuard<'_, KeyedRows<PackedEntry>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -134,6 +149,10 @@ impl Table for LogTable {
         let entry = PackedEntry::new(&key, entry, self.clock.now());
         self.lock().put(key.text(), record, entry);
         Ok(())
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        self.lock().is_evicted(record)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {

@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use hashbrown::HashSet;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, kind};
-use tocsin_core::group::GroupKeys;
+use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notified::Notified;
 
 use super::body::{self, Time};
+use super::evictions::Evictions;
 use super::history::HistoryTable;
 use super::keyed::KeyedRows;
 use super::nflog::LogTable;
@@ -41,8 +42,9 @@ impl NotifiedTable {
         log: Arc<LogTable>,
         history: Arc<HistoryTable>,
         group_keys: &Arc<GroupKeys>,
+        evictions: &Evictions,
     ) -> Self {
-        Self { rows: Mutex::new(KeyedRows::new(Arc::clone(group_keys))), log, history }
+        Self { rows: Mutex::new(KeyedRows::new(group_keys, evictions)), log, history }
     }
 
     /// What the integration was notified of, and perhaps by attempts that are not confirmed.
@@ -68,6 +70,14 @@ impl NotifiedTable {
         all
     }
 
+    /// See [`KeyedRows::evicted_keys`].
+    pub(in crate::engine) fn evicted_keys(
+        &self,
+        kept: &KeySet,
+    ) -> impl Iterator<Item = String> + use<> {
+        self.lock().evicted_keys(kept)
+    }
+
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Notified>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -82,6 +92,10 @@ impl Table for NotifiedTable {
         let (key, notified) = (body::text(&record.key)?, decode(&record.body)?);
         self.lock().put(key, record, notified);
         Ok(())
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        self.lock().is_evicted(record)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {

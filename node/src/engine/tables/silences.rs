@@ -16,6 +16,7 @@ use tocsin_service::metrics::Counter;
 use tokio::sync::Notify;
 
 use super::body;
+use super::evictions::{Evictable, Evictions};
 use super::silence_body::{MatcherBody, MatcherSetBody, MeshSilence, SilenceBody};
 
 /// All silences, ended ones until their record expires.
@@ -27,6 +28,7 @@ pub struct SilenceTable {
     clock: Arc<dyn Clock>,
     /// How long users see a silence after its end.
     retention: Duration,
+    evictions: Evictions,
     inner: Mutex<SilenceRows>,
     changed: Notify,
     /// Silences whose matchers do not compile: in records, and in upstream's file.
@@ -62,6 +64,8 @@ struct SilenceRows {
     silencer: Silencer,
     /// The sum of [`Silence::compiled_bytes`].
     compiled_bytes: usize,
+    /// Estimated memory of all rows, without `compiled_bytes`.
+    stored_bytes: usize,
     /// Rises with every change.
     version: u64,
 }
@@ -75,7 +79,17 @@ struct SilenceRow {
 struct RetiredRow {
     stamp: Stamp,
     expires_at_ms: i64,
+    ends_at: Timestamp,
     body: Box<[u8]>,
+}
+
+impl RetiredRow {
+    fn bytes(&self) -> usize {
+        /// The ID, and the entry in a map that is half full.
+        const ROW_BYTES: usize = 200;
+
+        ROW_BYTES + self.body.len()
+    }
 }
 
 impl SilenceRow {
@@ -87,22 +101,33 @@ impl SilenceRow {
 }
 
 impl SilenceRows {
-    /// Removes a silence from the rows, the index and the share of regular expressions.
+    /// Removes a silence from the rows, the index and the shares of memory.
     fn take(&mut self, id: &str) -> Option<SilenceRow> {
         let row = self.rows.remove(id)?;
 
         self.compiled_bytes -= row.silence.compiled_bytes();
+        self.stored_bytes -= row.silence.stored_bytes();
         self.silencer.remove(id);
         self.version += 1;
         Some(row)
     }
+
+    fn put_retired(&mut self, id: Box<str>, row: RetiredRow) {
+        self.stored_bytes += row.bytes();
+        self.stored_bytes -= self.retired.insert(id, row).map_or(0, |old| old.bytes());
+    }
+
+    fn remove_retired(&mut self, id: &str) {
+        self.stored_bytes -= self.retired.remove(id).map_or(0, |old| old.bytes());
+    }
 }
 
 impl SilenceTable {
-    pub(crate) fn new(clock: Arc<dyn Clock>, retention: Duration) -> Self {
+    pub(super) fn new(clock: Arc<dyn Clock>, retention: Duration, evictions: &Evictions) -> Self {
         Self {
             clock,
             retention,
+            evictions: evictions.clone(),
             inner: Mutex::default(),
             changed: Notify::new(),
             uncompiled: Default::default(),
@@ -123,7 +148,11 @@ impl SilenceTable {
         for id in Vec::from_iter(unlisted.map(|(id, _)| id.clone())) {
             let Some(row) = inner.take(&id) else { continue };
             let SilenceRow { stamp, expires_at_ms, .. } = row;
-            inner.retired.insert(id, RetiredRow { stamp, expires_at_ms, body: row.body().into() });
+            let ends_at = row.silence.ends_at;
+            inner.put_retired(
+                id,
+                RetiredRow { stamp, expires_at_ms, ends_at, body: row.body().into() },
+            );
         }
     }
 
@@ -161,11 +190,42 @@ impl SilenceTable {
         self.lock().compiled_bytes
     }
 
-    /// The same for the silences of one creator.
-    pub(in crate::engine) fn compiled_bytes_of(&self, creator: &str) -> usize {
+    /// Estimated memory of all silences, without their compiled regular expressions.
+    pub(in crate::engine) fn stored_bytes(&self) -> usize {
+        self.lock().stored_bytes
+    }
+
+    /// How many records there are, retired ones included.
+    pub(in crate::engine) fn stored_len(&self) -> usize {
+        let inner = self.lock();
+
+        inner.rows.len() + inner.retired.len()
+    }
+
+    /// The sum of `bytes` for the silences of one creator.
+    pub(in crate::engine) fn bytes_of(&self, creator: &str, bytes: fn(&Silence) -> usize) -> usize {
         let inner = self.lock();
         let own = inner.rows.values().filter(|row| *row.silence.created_by == *creator);
-        own.map(|row| row.silence.compiled_bytes()).sum()
+        own.map(|row| bytes(&row.silence)).sum()
+    }
+
+    /// The silences whose original end is before that time, each with that end and its ID.
+    pub(in crate::engine) fn ended_before(&self, before: Timestamp) -> Vec<(Timestamp, Box<str>)> {
+        let inner = self.lock();
+        let listed =
+            inner.rows.iter().map(|(id, row)| (id, row.silence.ends_at, row.expires_at_ms));
+        let retired = inner.retired.iter().map(|(id, row)| (id, row.ends_at, row.expires_at_ms));
+
+        let ends =
+            listed.chain(retired).map(|(id, end, expiry)| (self.original_end(end, expiry), id));
+        ends.filter(|(end, _)| *end < before).map(|(end, id)| (end, id.clone())).collect()
+    }
+
+    /// The latest end that any version of a silence has had, since a record's expiry never falls.
+    fn original_end(&self, ends_at: Timestamp, expires_at_ms: i64) -> Timestamp {
+        let expires_at = Timestamp::from_millisecond(expires_at_ms).unwrap_or(Timestamp::MAX);
+
+        ends_at.max(time::sub(expires_at, self.retention))
     }
 
     /// How many are in the index of matchers.
@@ -274,15 +334,16 @@ impl Table for SilenceTable {
         }
 
         // A start must not compile the expressions of all silences that were ever deleted.
-        if body::moment(stored.ends_at, "ends_at")? <= self.listed_since() {
+        let ends_at = body::moment(stored.ends_at, "ends_at")?;
+        if ends_at <= self.listed_since() {
             let Record { stamp, expires_at_ms, .. } = *record;
-            let row = RetiredRow { stamp, expires_at_ms, body: record.body[..].into() };
+            let row = RetiredRow { stamp, expires_at_ms, ends_at, body: record.body[..].into() };
 
             let mut inner = self.lock();
             if inner.take(id).is_some() {
                 self.changed.notify_one();
             }
-            inner.retired.insert(id.into(), row);
+            inner.put_retired(id.into(), row);
             return Ok(());
         }
 
@@ -293,7 +354,7 @@ impl Table for SilenceTable {
         let silence = Arc::new(silence?);
 
         let mut inner = self.lock();
-        inner.retired.remove(id);
+        inner.remove_retired(id);
         inner.version += 1;
         inner.silencer.put(Arc::clone(&silence));
         // A new one cannot unmute anything.
@@ -302,10 +363,24 @@ impl Table for SilenceTable {
         }
         let row = SilenceRow { stamp: record.stamp, expires_at_ms: record.expires_at_ms, silence };
         inner.compiled_bytes += row.silence.compiled_bytes();
+        inner.stored_bytes += row.silence.stored_bytes();
         if let Some(old) = inner.rows.insert(id.into(), row) {
             inner.compiled_bytes -= old.silence.compiled_bytes();
+            inner.stored_bytes -= old.silence.stored_bytes();
         }
         Ok(())
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        let original_end = || {
+            let mesh: MeshSilence = body::decode(&record.body).ok()?;
+            let ends_at = body::moment(mesh.silence?.ends_at, "ends_at").ok()?;
+
+            Some(self.original_end(ends_at, record.expires_at_ms))
+        };
+
+        let before = self.evictions.before(Evictable::Silences);
+        before.is_some_and(|before| original_end().is_some_and(|end| end < before))
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
@@ -338,7 +413,7 @@ impl Table for SilenceTable {
         let mut inner = self.lock();
 
         inner.take(id);
-        inner.retired.remove(id);
+        inner.remove_retired(id);
     }
 }
 

@@ -3,7 +3,7 @@
 //! records of the cluster.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -89,13 +89,12 @@ impl LoggedMessage {
 /// # Errors
 /// The file cannot be read or understood.
 pub fn read_log(path: &Path) -> io::Result<Vec<LoggedMessage>> {
-    let read = |mesh: Result<MeshEntry, Malformed>| {
+    let read = |mesh: Result<MeshEntry, Malformed>| -> Result<_, Malformed> {
         let (key, entry) = nflog::from_body(mesh?.entry.unwrap_or_default())?;
         Ok(LoggedMessage::new(&key, &entry))
     };
 
-    let bytes = std::fs::read(path)?;
-    messages(&bytes).map(read).collect::<Result<_, Malformed>>().map_err(io::Error::other)
+    messages(File::open(path)?).map(|mesh| read(mesh?).map_err(io::Error::other)).collect()
 }
 
 fn count_file<M: Message + Default>(
@@ -103,13 +102,13 @@ fn count_file<M: Message + Default>(
     now: Timestamp,
     record: impl Fn(M) -> Result<DatedDraft, Malformed>,
 ) -> io::Result<Option<Counted>> {
-    let bytes = match std::fs::read(path) {
+    let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        bytes => bytes?,
+        file => file?,
     };
     let mut counted = Counted { entries: 0, expired: 0 };
-    for message in messages(&bytes) {
-        let (draft, _) = message.and_then(&record).map_err(io::Error::other)?;
+    for message in messages(file) {
+        let (draft, _) = message?.and_then(&record).map_err(io::Error::other)?;
         counted.entries += 1;
         counted.expired += usize::from(draft.expires_at_ms <= now.as_millisecond());
     }
@@ -142,21 +141,23 @@ fn import_file<M: Message + Default>(
     record: impl Fn(M) -> Result<Option<DatedDraft>, Malformed>,
 ) {
     let path = directory.join(component);
-    let bytes = match std::fs::read(&path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return,
-        Err(error) => {
-            warn!(
-                component,
-                file = %path.display(),
-                %error,
-                "cannot read the Alertmanager snapshot; its contents are not imported"
-            );
-            return;
-        }
+    let warn_unreadable = |error: io::Error| {
+        warn!(
+            component,
+            file = %path.display(),
+            %error,
+            "cannot read the Alertmanager snapshot; its contents are not imported"
+        );
     };
+    let file = match File::open(&path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return,
+        Err(error) => return warn_unreadable(error),
+    };
+
     let (mut count, mut damage) = (0, None);
-    let records = messages(&bytes).map(|message| message.and_then(&record));
+    let readable = messages(file).map_while(|message| message.map_err(warn_unreadable).ok());
+    let records = readable.map(|message| message.and_then(&record));
     let records = records.map_while(|record| record.map_err(|error| damage = Some(error)).ok());
     let mut records = records.fuse().flatten();
     // In steps: heartbeats and posts wait for the lock, and all records together are several times the size of the file.
@@ -190,12 +191,34 @@ fn import_file<M: Message + Default>(
     }
 }
 
-/// The messages of a file. Nothing after an error can be read.
-fn messages<M: Message + Default>(mut bytes: &[u8]) -> impl Iterator<Item = Result<M, Malformed>> {
-    std::iter::from_fn(move || {
-        let message = (!bytes.is_empty()).then(|| M::decode_length_delimited(&mut bytes))?;
-        Some(message.map_err(|error| Malformed(error.to_string())))
+/// The messages of a file, read one at a time. Nothing after an error can be read.
+fn messages<M: Message + Default>(
+    file: impl Read,
+) -> impl Iterator<Item = io::Result<Result<M, Malformed>>> {
+    let mut reader = BufReader::new(file);
+
+    std::iter::from_fn(move || match next_message(&mut reader) {
+        Ok(bytes) if bytes.is_empty() => None,
+        Ok(bytes) => Some(Ok(
+            M::decode_length_delimited(&*bytes).map_err(|error| Malformed(error.to_string()))
+        )),
+        Err(error) => Some(Err(error)),
     })
+}
+
+/// A length and as many bytes, as far as the file has them. Decoding finds any damage.
+fn next_message(reader: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    const VARINT_MAX_BYTES: usize = 10;
+
+    let mut bytes = Vec::new();
+    for byte in reader.by_ref().bytes().take(VARINT_MAX_BYTES) {
+        bytes.push(byte?);
+        if let Ok(length) = prost::decode_length_delimiter(&*bytes) {
+            reader.take(length as u64).read_to_end(&mut bytes)?;
+            break;
+        }
+    }
+    Ok(bytes)
 }
 
 fn silence(mesh: MeshSilence) -> Result<DatedDraft, Unusable> {
@@ -278,7 +301,7 @@ mod tests {
     }
 
     fn read(bytes: &[u8]) -> Result<Vec<DatedDraft>, Malformed> {
-        messages(bytes).map(|mesh| Ok(silence(mesh?)?)).collect()
+        messages(bytes).map(|mesh| Ok(silence(mesh.unwrap()?)?)).collect()
     }
 
     #[test]

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
-use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
+use tocsin_cluster::{Malformed, Record, Stamp, Table, Writer, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::report::{Days, Tally};
 use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
 
 use super::body;
+use super::evictions::{Evictable, Evictions, written_at};
 use super::joined::Joined;
 use super::pairs::{Iter, PairInterner};
 use super::timeline_body::{DayBody, TimelineBody, TimelineEventBody, TimelineStory};
@@ -29,9 +30,9 @@ pub(in crate::engine) fn timeline_key(alert: Fingerprint, group: u64) -> Timelin
 const CHUNK: usize = 1024;
 
 /// The timelines by key. There may be very many: texts are interned, events stay encoded.
-#[derive(Default)]
 pub struct TimelineTable {
     inner: Mutex<TimelineRows>,
+    evictions: Evictions,
 }
 
 /// A member, compared with its timeline so far.
@@ -114,6 +115,10 @@ pub(in crate::engine) struct TimelineSketch {
 }
 
 impl TimelineTable {
+    pub(super) fn new(evictions: &Evictions) -> Self {
+        Self { inner: Mutex::default(), evictions: evictions.clone() }
+    }
+
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -254,6 +259,40 @@ impl TimelineTable {
         keys
     }
 
+    /// The finished timelines that were last written before that time, each with the time of that
+    /// write. A timeline whose alert is gone may never have got its end.
+    pub(in crate::engine) fn finished_before(
+        &self,
+        before: Timestamp,
+        is_gone: impl Fn(Fingerprint) -> bool,
+    ) -> Vec<(Timestamp, TimelineKey)> {
+        let keys = {
+            let rows = self.lock();
+            let old = rows.rows.iter().filter(|(_, row)| written_at(row.stamp) < before);
+            Vec::from_iter(old.map(|(key, _)| *key))
+        };
+
+        let old = self.copies(keys, |rows, key| {
+            let row = rows.rows.get(key)?;
+            Some((written_at(row.stamp), *key, row.timeline().has_ended()))
+        });
+        let finished =
+            old.filter(|(_, key, has_ended)| *has_ended || alert_of(key).is_some_and(&is_gone));
+        finished.map(|(at, key, _)| (at, key)).collect()
+    }
+
+    /// Evicts a timeline, unless it has been written since `before`.
+    pub(in crate::engine) fn evict(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &TimelineKey,
+        before: Timestamp,
+    ) {
+        if self.stamp(key).is_some_and(|(stamp, _)| written_at(stamp) < before) {
+            writer.evict(kind::TIMELINE, key);
+        }
+    }
+
     /// Copies from a few rows at a time, so that the caller works without the lock.
     fn copies<T>(
         &self,
@@ -385,6 +424,19 @@ impl Table for TimelineTable {
         *row_bytes += row.bytes();
         *row_bytes -= rows.insert(key, row).map_or(0, |former| former.bytes());
         Ok(())
+    }
+
+    fn is_evicted(&self, record: &Record) -> bool {
+        let has_ended = || {
+            let mut rest = &record.body[..];
+            body::take_pairs(&mut rest, body::LABELS)?;
+            let body: TimelineBody = body::decode(rest)?;
+
+            read(body::decode(&body.story[..])?).map(|timeline| timeline.has_ended())
+        };
+
+        self.evictions.covers(Evictable::Timelines, written_at(record.stamp))
+            && has_ended().unwrap_or(false)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
@@ -520,6 +572,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
+    use crate::engine::tables::Tables;
 
     fn record(alert: u64, labels: &[&str], events: Vec<TimelineEventBody>) -> Record {
         let story =
@@ -545,7 +598,7 @@ mod tests {
 
     #[test]
     fn a_record_comes_back_as_it_was_with_events_of_newer_versions() {
-        let table = TimelineTable::default();
+        let table = Tables::default().timelines;
         let record = record(1, &["alertname", "Down", "team", "db"], vec![event(0), event(99)]);
         table.put(&record, false).unwrap();
         assert_eq!(table.read(&record.key), Some(record.clone()));
@@ -559,7 +612,7 @@ mod tests {
 
     #[test]
     fn an_alert_in_two_groups_is_found_once() {
-        let table = TimelineTable::default();
+        let table = Tables::default().timelines;
         for alert in 0..1500_u64 {
             let silence = if alert == 7 { "mine" } else { "other" }.to_owned();
             let muted = TimelineEventBody { silence, comment: "mine".to_owned(), ..event(2) };
@@ -579,7 +632,7 @@ mod tests {
 
     #[test]
     fn rewriting_a_timeline_interns_nothing() {
-        let table = TimelineTable::default();
+        let table = Tables::default().timelines;
         let first = record(1, &["pod", "checkout-7d9f"], vec![event(0)]);
         table.put(&first, true).unwrap();
         let bytes = table.lock().pairs.bytes();
@@ -593,7 +646,7 @@ mod tests {
 
     #[test]
     fn malformed_records_are_refused() {
-        let table = TimelineTable::default();
+        let table = Tables::default().timelines;
         let good = || record(1, &["alertname", "Down"], vec![event(0)]);
         let late = TimelineEventBody { after_ms: i64::MAX, ..event(0) };
         for bad in [

@@ -23,7 +23,7 @@ async fn notified() -> (World, TestNode) {
 
 #[track_caller]
 fn check(node: &TestNode, alert: &str, expected: &str) {
-    let deliveries = node.handle.deliveries(&[input(alert, epoch()).labels.fingerprint()]).concat();
+    let deliveries = node.handle.deliveries_of(input(alert, epoch()).labels.fingerprint());
     let summary = wording::summary(&node.handle, &deliveries).plain(node.handle.now());
 
     assert!(summary.starts_with(expected), "{summary}");

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use tocsin_cluster::Table as _;
 use tocsin_core::alert::{AlertInput, IntakeRules};
+use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, NameRule};
 use tocsin_core::quota::QuotaUsage;
@@ -12,7 +13,7 @@ use tocsin_core::time;
 
 use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::tables::silences;
-use crate::engine::{AlertQuery, ApiVersion, HistoryLimit, LimitKind};
+use crate::engine::{AlertQuery, ApiVersion, LimitKind};
 use crate::options::Options;
 
 const CONFIG: &str = "
@@ -172,7 +173,7 @@ async fn one_post_cannot_outrun_the_charge_for_its_groups() {
 #[tokio::test(start_paused = true)]
 async fn past_groups_leave_less_room_for_large_consumers_and_are_named() {
     let (_world, node) = start().await;
-    let _key = node.shared.tables.group_keys.shared(&"x".repeat(30 << 20));
+    let _key = node.shared.tables.group_keys.shared(&"x".repeat(34 << 20));
     node.shared.sweep();
 
     let reason = post(&node, runaway(0..2, 100_000)).await;
@@ -181,56 +182,10 @@ async fn past_groups_leave_less_room_for_large_consumers_and_are_named() {
         "{reason}"
     );
     assert_eq!(node.fire(&["Small/a"]).await.invalid, [""; 0]);
-}
 
-#[tokio::test(start_paused = true)]
-async fn a_past_group_is_charged_for_the_records_that_it_still_has() {
-    let (world, node) = start().await;
-    let past_bytes = async |duration| {
-        world.run(&[&node], duration).await;
-        world.run(&[&node], hms(0, 1, 0)).await;
-        node.shared.sweep();
-        node.shared.limit(LimitKind::Memory).usage.withheld
-    };
-
-    node.fire(&["Small/a"]).await;
-    assert_eq!(past_bytes(hms(0, 1, 0)).await, 0);
-
-    node.resolve(&["Small/a"]).await;
-    let with_log_and_attempts = past_bytes(hms(0, 10, 0)).await;
-    let ledger_alone = past_bytes(hms(25, 0, 0)).await;
-    assert!((1..with_log_and_attempts * 2 / 3).contains(&ledger_alone), "{ledger_alone}");
-
-    assert_eq!(past_bytes(hms(4 * 24, 0, 0)).await, 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_full_history_starts_no_timeline_but_updates_one_and_takes_no_room() {
-    let (world, node) = start().await;
-    node.fire(&["Small/old"]).await;
-
-    for first in (0..100).step_by(10) {
-        assert_eq!(node.handle.history_limit().is_some(), first >= 90, "{first}");
-        let alerts = runaway(first..first + 10, 100_000).into_iter();
-        let ends_at = Some(time::add(node.handle.now(), hms(0, 1, 0)));
-        let alerts = alerts.map(|alert| AlertInput { ends_at, ..alert });
-
-        assert_eq!(post(&node, alerts.collect()).await, "");
-        world.run(&[&node], hms(2, 0, 0)).await;
-        world.run(&[&node], hms(0, 1, 0)).await;
-    }
-    assert_eq!(node.handle.history_limit(), Some(HistoryLimit::Memory(8 << 20)));
-    assert!(node.shared.limit(LimitKind::Memory).usage.used < 10_000);
-
-    world.heard();
-    node.fire(&["Small/new"]).await;
-    node.resolve(&["Small/old"]).await;
-    world.run(&[&node], hms(0, 10, 0)).await;
-    assert!(world.heard().concat().contains("firing Small/new"));
-
-    let timelines = |name| node.handle.timelines().of(input(name, epoch()).labels.fingerprint());
-    assert!(timelines("Small/old")[0].timeline.has_ended());
-    assert_eq!(timelines("Small/new"), []);
+    // A reload that changes the teams counts the alerts anew.
+    node.shared.tables.alerts.set_quotas(100, 32 << 20, LoadedTeams::default());
+    assert!(post(&node, runaway(0..2, 100_000)).await.contains("past groups use 94%"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ mod details;
 mod ends;
 mod escalation;
 mod events;
+mod eviction;
 mod fallback;
 mod floor;
 mod growth;

@@ -11,7 +11,7 @@ use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
 use tocsin_core::{firing_period, resolution};
 use tracing::warn;
 
-use super::silence_edits::{self, SilenceError};
+use super::silence_edits::{self, EditBatch, SilenceError};
 use crate::access::{Actor, SilenceAudit};
 use crate::client::report;
 use crate::engine::state::Shared;
@@ -21,13 +21,17 @@ const WRITTEN_TOGETHER: usize = 512;
 /// Fewer if they count as more than this many bytes.
 const WRITTEN_MAX_BYTES: usize = 8 << 20;
 
+/// A request for more alerts is a bulk request.
+const BULK_ABOVE: usize = 100;
+
 /// The results of a request to acknowledge alerts.
 #[derive(Debug, Default)]
 pub struct AckResults {
     /// The acknowledgements that are in effect now.
     pub accepted: Vec<(AckEffect, Arc<Silence>)>,
-    /// Why the other alerts were refused, as by a limit.
-    refused: Vec<InvalidSilence>,
+    /// How many alerts were refused, as by a limit, and the first cause.
+    refused: Option<(usize, InvalidSilence)>,
+    is_bulk: bool,
     /// See [`crate::engine::SilenceWritten::degraded`].
     pub degraded: bool,
 }
@@ -36,11 +40,14 @@ impl AckResults {
     /// How many alerts were refused, and the first cause, if any was.
     #[must_use]
     pub fn refusal(&self) -> Option<(String, SilenceError)> {
-        let first = self.refused.first()?;
-        let refused = self.refused.len();
+        let (refused, first) = self.refused.as_ref()?;
         let all = refused + self.accepted.len();
         let text = format!("{refused} of {all} alerts could not be acknowledged: {first}");
         Some((text, first.clone().into()))
+    }
+
+    fn refuse(&mut self, cause: InvalidSilence) {
+        self.refused.get_or_insert((0, cause)).0 += 1;
     }
 }
 
@@ -59,8 +66,11 @@ impl Shared {
             .alerts
             .each(alerts, |alert| largest = alert.size().message_bytes().max(largest));
 
-        let mut results = AckResults::default();
+        let mut results =
+            AckResults { is_bulk: alerts.len() > BULK_ABOVE, ..AckResults::default() };
         for chunk in alerts.chunks((WRITTEN_MAX_BYTES / largest).clamp(1, WRITTEN_TOGETHER)) {
+            self.make_room_for_silences();
+
             let coverage = self.coverage();
             let mut audit = SilenceAudit::new(actor);
             let write = |writer: &mut Writer<'_>| {
@@ -104,10 +114,10 @@ impl Shared {
         });
 
         let mut edits = Vec::new();
-        let mut count = None;
+        let mut batch = EditBatch { is_bulk: results.is_bulk, count: None };
         for (labels, current) in targets {
             if !audit.actor.responds_to(&labels) {
-                results.refused.push(audit.actor.out_of_scope());
+                results.refuse(audit.actor.out_of_scope());
                 continue;
             }
 
@@ -119,12 +129,13 @@ impl Shared {
             }
 
             let input = request.input(&labels, current.as_deref());
-            match silence_edits::store(self, writer, audit, input, now, &mut count) {
+            match silence_edits::store(self, writer, audit, input, now, &mut batch) {
                 Ok(edit) => {
-                    results.accepted.push((effect, Arc::new(edit.silence().clone())));
+                    let stored = self.tables.silences.get(&edit.silence().id, Timestamp::MIN);
+                    results.accepted.extend(stored.map(|silence| (effect, silence)));
                     edits.push(edit);
                 }
-                Err(error) => results.refused.push(error),
+                Err(error) => results.refuse(error),
             }
         }
         edits

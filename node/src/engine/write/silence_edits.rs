@@ -23,6 +23,18 @@ const READY_WAIT: Duration = Duration::from_secs(5);
 /// Silences that end in one write. Posts wait for each write, and quiet groups are read again after it.
 const ENDED_TOGETHER: usize = 1024;
 
+/// An extension or a takeover may add this much to a silence, even if the share is full.
+const UPDATE_GROWTH_MAX_BYTES: usize = 1024;
+
+/// What the edits of one write have in common.
+#[derive(Default)]
+pub(super) struct EditBatch {
+    /// The request is for many alerts, and is refused before any other.
+    pub(super) is_bulk: bool,
+    /// The number of silences, once it is known.
+    pub(super) count: Option<usize>,
+}
+
 /// A silence that was stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SilenceSet {
@@ -70,9 +82,13 @@ pub(in crate::engine) async fn set(
     if !input.id.is_empty() {
         wait_ready(shared).await;
     }
+    shared.make_room_for_silences();
+
     let now = shared.clock.now();
     let mut audit = SilenceAudit::new(actor);
-    let write = |writer: &mut Writer<'_>| store(shared, writer, &mut audit, input, now, &mut None);
+    let write = |writer: &mut Writer<'_>| {
+        store(shared, writer, &mut audit, input, now, &mut EditBatch::default())
+    };
     let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
         shared.cluster.write(Durability::Silences, write).await;
     let edit = edit.map_err(|error| match error {
@@ -94,6 +110,7 @@ pub(in crate::engine) async fn replace(
     if !old.is_empty() {
         wait_ready(shared).await;
     }
+    shared.make_room_for_silences();
     let mut audit = SilenceAudit::new(actor);
 
     let write = |writer: &mut Writer<'_>| {
@@ -105,10 +122,10 @@ pub(in crate::engine) async fn replace(
         let dropped = Vec::from_iter(dropped.filter_map(|id| stored(id)));
         dropped.iter().try_for_each(|silence| actor.check(silence))?;
 
-        let mut count = None;
+        let mut batch = EditBatch::default();
         let mut edits = Vec::new();
         for input in inputs.into_iter().filter(|input| !is_expired(&input.id)) {
-            edits.push(check(shared, actor, input, now, &mut count)?);
+            edits.push(check(shared, actor, input, now, &mut batch)?);
         }
         let id = edits.first().ok_or(InvalidSilence::NotFound)?.silence().id.clone();
 
@@ -147,7 +164,7 @@ pub(in crate::engine) async fn extend(
         for silence in stored.filter(|silence| silence.state(now) != State::Expired) {
             let ends_at = Some(time::add(silence.ends_at, by));
             let input = SilenceInput { ends_at, ..SilenceInput::from(&*silence) };
-            edits.push(store(shared, writer, &mut audit, input, now, &mut None)?);
+            edits.push(store(shared, writer, &mut audit, input, now, &mut EditBatch::default())?);
         }
         Ok(())
     };
@@ -161,16 +178,16 @@ pub(in crate::engine) async fn extend(
     Ok(edits.len())
 }
 
-/// Checks and stores one edit. `count` caches the number of silences between edits of one write.
+/// Checks and stores one edit.
 pub(super) fn store(
     shared: &Shared,
     writer: &mut Writer<'_>,
     audit: &mut SilenceAudit<'_>,
     input: SilenceInput,
     now: Timestamp,
-    count: &mut Option<usize>,
+    batch: &mut EditBatch,
 ) -> Result<Edit, InvalidSilence> {
-    let edit = check(shared, audit.actor, input, now, count)?;
+    let edit = check(shared, audit.actor, input, now, batch)?;
     put(shared, writer, audit, &edit);
     Ok(edit)
 }
@@ -180,7 +197,7 @@ fn check(
     actor: &Actor,
     input: SilenceInput,
     now: Timestamp,
-    count: &mut Option<usize>,
+    EditBatch { is_bulk, count }: &mut EditBatch,
 ) -> Result<Edit, InvalidSilence> {
     let names = shared.matcher_mode().names();
     let limits = Limits {
@@ -210,7 +227,8 @@ fn check(
     {
         return Err(InvalidSilence::Rule(rule));
     }
-    let own_bytes = || shared.tables.silences.compiled_bytes_of(&edit.silence().created_by);
+    let own_bytes =
+        || shared.tables.silences.bytes_of(&edit.silence().created_by, Silence::compiled_bytes);
     let check_share =
         || limits.check_compiled(&edit, shared.tables.silences.compiled_bytes(), own_bytes);
     check_share().or_else(|_| {
@@ -222,11 +240,38 @@ fn check(
         .check_count(&edit, || *count.get_or_insert_with(|| shared.tables.silences.len(since)))?;
     let expires_at = edit.silence().expires_at(retention);
     limits.check_size(silences::size(edit.silence(), expires_at))?;
+    check_memory(shared, &edit, current.as_deref(), *is_bulk)?;
 
     if let (Edit::Create { .. }, Some(count)) = (&edit, count) {
         *count += 1;
     }
     Ok(edit)
+}
+
+/// Bulk requests may fill eight tenths of the share, and other requests nine. The last tenth is for
+/// creators who hold under 1 %, so that a runaway script keeps no person out.
+fn check_memory(
+    shared: &Shared,
+    edit: &Edit,
+    current: Option<&Silence>,
+    is_bulk: bool,
+) -> Result<(), InvalidSilence> {
+    let mut added = edit.silence().stored_bytes();
+    if let (Edit::Update(_), Some(current)) = (edit, current) {
+        added = added.saturating_sub(current.stored_bytes());
+        if added <= UPDATE_GROWTH_MAX_BYTES {
+            return Ok(());
+        }
+    }
+
+    let table = &shared.tables.silences;
+    let share = shared.options.memory.silences();
+    let fits = |tenths| table.stored_bytes() + added <= share / 10 * tenths;
+    let is_small =
+        || table.bytes_of(&edit.silence().created_by, Silence::stored_bytes) < share / 100;
+
+    let has_room = if is_bulk { fits(8) } else { fits(9) || (fits(10) && is_small()) };
+    has_room.then_some(()).ok_or(InvalidSilence::Memory)
 }
 
 fn put(shared: &Shared, writer: &mut Writer<'_>, audit: &mut SilenceAudit<'_>, edit: &Edit) {

@@ -95,7 +95,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let alerts = AlertQuery { matchers: matchers.clone(), ..AlertQuery::default() };
     let groups = engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
     let groups = groups.iter().filter(|group| group.alerts.contains(&fingerprint));
-    let deliveries = engine.deliveries(&[fingerprint]).concat();
+    let deliveries = engine.deliveries_of(fingerprint);
     let card = |group| group_state(app, group, &in_group(&deliveries, group), request.now);
     row.held.extend(closed_hours(&deliveries).as_deref().map(labels::Held::muted));
 

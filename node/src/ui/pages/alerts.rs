@@ -418,13 +418,14 @@ fn shown(
     (out, has_next)
 }
 
-/// Gives each group the marks of its listed alerts. One call reads each ledger once.
+/// Gives each group the marks of its listed alerts.
 fn add_marks(app: &App, groups: &[SurveyGroup], shown: &mut [ShownGroup]) {
     let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert);
-    let mut deliveries = app.engine.current_deliveries(&Vec::from_iter(alerts)).into_iter();
+    let alerts = Vec::from_iter(alerts);
+    let mut deliveries = app.engine.current_deliveries(&alerts);
 
     for (group, shown) in groups.iter().zip(shown) {
-        let own = deliveries.by_ref().take(group.facts.len()).flatten();
+        let own = deliveries.by_ref().take(group.facts.len());
 
         shown.receivers =
             Vec::from_iter(marks::of_alerts(&app.engine, own).into_iter().map(|mark| {

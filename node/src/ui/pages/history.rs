@@ -220,13 +220,12 @@ impl<'a> HistoryPage<'a> {
             of_alerts.extend(timelines.map(|timeline| timeline.group_key));
         }
 
-        let mut all = attempts(app, now, |parts| {
+        let first = self.page * ATTEMPTS_MAX;
+        let all = attempts(app, now, (self.result, first + ATTEMPTS_MAX + 1), |parts| {
             (self.receiver.is_empty() || parts.receiver == self.receiver)
                 && (params.passes(&parts.labels) || of_alerts.contains(parts.group_key))
         });
-        all.retain(|attempt| self.result.is_empty() || attempt.result == self.result);
 
-        let first = self.page * ATTEMPTS_MAX;
         let has_next = all.len() > first + ATTEMPTS_MAX;
         self.attempts = all.into_iter().skip(first).take(ATTEMPTS_MAX).collect();
         self.chart = Chart::draw("Notifications", lanes(&self.attempts), now);

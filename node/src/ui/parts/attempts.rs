@@ -101,19 +101,31 @@ fn folded(parts: &LogKey<'_>, history: &History, view: &View, now: Timestamp) ->
     rows
 }
 
-/// The attempts of groups that pass `wanted`, the newest first.
+/// The `max` newest attempts of the groups that pass `wanted`. An empty `result` stands for all.
 pub(crate) fn attempts(
     app: &App,
     now: Timestamp,
+    (result, max): (&str, usize),
     wanted: impl Fn(&LogKey<'_>) -> bool,
 ) -> Vec<ShownAttempt> {
+    let keep_newest = |attempts: &mut Vec<ShownAttempt>| {
+        attempts.sort_by_key(|attempt| std::cmp::Reverse(attempt.at));
+        attempts.truncate(max);
+    };
+
     let mut attempts = Vec::new();
     let view = app.engine.cluster().view();
     for (key, history) in app.engine.history().all() {
         let Some(parts) = LogKey::read(&key).filter(&wanted) else { continue };
-        attempts.extend(folded(&parts, &history, &view, now));
+        let rows = folded(&parts, &history, &view, now).into_iter();
+
+        attempts.extend(rows.filter(|row| result.is_empty() || row.result == result));
+        if attempts.len() / 2 > max {
+            keep_newest(&mut attempts);
+        }
     }
-    attempts.sort_by_key(|attempt| std::cmp::Reverse(attempt.at));
+
+    keep_newest(&mut attempts);
     attempts
 }
 

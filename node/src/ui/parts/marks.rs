@@ -1,11 +1,14 @@
 //! Marks: the engine's deliveries for many alerts, in one phrase and one colour.
 
+use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use askama::Template;
 use askama::filters::HtmlSafe;
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
+use tocsin_core::label::Fingerprint;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use super::when::When;
 use crate::engine::{Delivery, DeliveryState, Handle, Target};
@@ -39,13 +42,15 @@ pub(crate) struct Mark {
 
 /// One mark for each receiver of these deliveries, which may belong to any groups. An escalation
 /// gets a mark once it is due, or if the alerts have no other receiver.
-pub(crate) fn of_alerts(engine: &Handle, deliveries: impl Iterator<Item = Delivery>) -> Vec<Mark> {
+pub(crate) fn of_alerts(engine: &Handle, alerts: impl Iterator<Item = Vec<Delivery>>) -> Vec<Mark> {
+    let (deliveries, weights) = samples(alerts);
     let is_pending_escalation = |one: &Delivery| {
         let is_reached = one.due_since.is_some() || one.notified_at.is_some();
         one.target.is_escalation && !is_reached && !matches!(one.state, DeliveryState::Lost)
     };
 
-    let (pending, others): (Vec<_>, Vec<_>) = deliveries.partition(is_pending_escalation);
+    let (pending, others): (Vec<_>, Vec<_>) =
+        deliveries.into_iter().partition(is_pending_escalation);
     let marked = if others.is_empty() { pending } else { others };
 
     let mut receivers = Vec::<Vec<Delivery>>::new();
@@ -58,24 +63,59 @@ pub(crate) fn of_alerts(engine: &Handle, deliveries: impl Iterator<Item = Delive
 
     let marks = receivers.into_iter().flat_map(|mut all| {
         all.sort_by_key(|one| one.target.fallback.is_some());
-        of_receivers(engine, &all)
+        of_weighted(engine, &all, &weights)
     });
     marks.collect()
 }
 
+/// For how many alerts an alert stands; one if it is not listed.
+type Weights = HashMap<Fingerprint, usize>;
+
+/// The deliveries of the first alert of each kind. No mark can tell the alerts of a kind apart.
+fn samples(alerts: impl Iterator<Item = Vec<Delivery>>) -> (Vec<Delivery>, Weights) {
+    let mut samples = Vec::new();
+    let mut kinds = HashMap::<u64, (Fingerprint, usize)>::new();
+
+    for deliveries in alerts {
+        let Some(first) = deliveries.first() else { continue };
+        let mut hasher = Xxh3Default::new();
+        for one in &deliveries {
+            let Target { receiver, integration, fallback, is_escalation, .. } = &*one.target;
+            (receiver, integration, fallback, is_escalation).hash(&mut hasher);
+            (one.state.name(), one.notified_at.is_some(), one.due_since.is_some(), one.fires)
+                .hash(&mut hasher);
+        }
+
+        let (_, weight) = kinds.entry(hasher.finish()).or_insert((first.alert, 0));
+        *weight += 1;
+        if *weight == 1 {
+            samples.extend(deliveries);
+        }
+    }
+    (samples, kinds.into_values().collect())
+}
+
 /// The marks of a group's receiver and, if it has any of the alerts, of its fallback.
 pub(crate) fn of_receivers(engine: &Handle, group: &[Delivery]) -> Vec<Mark> {
+    of_weighted(engine, group, &Weights::new())
+}
+
+fn of_weighted(engine: &Handle, group: &[Delivery], weights: &Weights) -> Vec<Mark> {
     let parts = group.chunk_by(|one, next| one.target.fallback == next.target.fallback);
 
     parts
-        .filter_map(|part| mark(engine, wording::recipient(&part[0].target), part, group))
+        .filter_map(|part| mark(engine, wording::recipient(&part[0].target), part, group, weights))
         .collect()
 }
 
 pub(crate) fn of_integrations(engine: &Handle, group: &[Delivery]) -> Vec<Mark> {
     let parts = group.chunk_by(|one, next| Arc::ptr_eq(&one.target, &next.target));
 
-    parts.filter_map(|part| mark(engine, part[0].target.integration.clone(), part, group)).collect()
+    parts
+        .filter_map(|part| {
+            mark(engine, part[0].target.integration.clone(), part, group, &Weights::new())
+        })
+        .collect()
 }
 
 /// Whether the alert is on the page, or is still owed although it has resolved.
@@ -83,7 +123,13 @@ fn is_current(delivery: &&Delivery) -> bool {
     delivery.fires || delivery.due_since.is_some() || matches!(delivery.state, DeliveryState::Held)
 }
 
-fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) -> Option<Mark> {
+fn mark(
+    engine: &Handle,
+    name: String,
+    part: &[Delivery],
+    group: &[Delivery],
+    weights: &Weights,
+) -> Option<Mark> {
     let order = |one: &&Delivery| (one.state.rank(), one.notified_at.is_some());
     let worst = part.iter().filter(is_current).min_by_key(order)?;
     let is_muted =
@@ -98,7 +144,7 @@ fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) ->
     };
     let all = group.iter().filter(is_current).filter(is_counted);
     let is_whole = alike.clone().count() == all.clone().count();
-    let share = (!is_whole).then(|| (count_alerts(alike), count_alerts(all)));
+    let share = (!is_whole).then(|| (count_alerts(alike, weights), count_alerts(all, weights)));
     let share = share.filter(|(some, all)| some < all);
 
     let mut phrase = wording::status(engine, worst);
@@ -124,6 +170,8 @@ fn mark(engine: &Handle, name: String, part: &[Delivery], group: &[Delivery]) ->
     Some(Mark { name, kind, status, rank: worst.state.rank(), target: Arc::clone(&worst.target) })
 }
 
-fn count_alerts<'a>(deliveries: impl Iterator<Item = &'a Delivery>) -> usize {
-    HashSet::<_>::from_iter(deliveries.map(|one| one.alert)).len()
+fn count_alerts<'a>(deliveries: impl Iterator<Item = &'a Delivery>, weights: &Weights) -> usize {
+    let alerts = HashSet::<_>::from_iter(deliveries.map(|one| one.alert));
+
+    alerts.iter().map(|alert| weights.get(alert).unwrap_or(&1)).sum()
 }

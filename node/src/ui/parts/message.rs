@@ -55,7 +55,7 @@ fn notified_by_ledgers(
     message: &MessageId,
     alerts: &[Fingerprint],
 ) -> HashMap<Fingerprint, Timestamp> {
-    let deliveries = app.engine.current_deliveries(alerts).into_iter().flatten();
+    let deliveries = app.engine.current_deliveries(alerts).flatten();
     let of_group = deliveries
         .filter(|one| group_sum(&one.target.group_key, &one.target.receiver) == message.group);
 

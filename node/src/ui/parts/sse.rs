@@ -12,7 +12,7 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use tocsin_service::health::Code;
 use tocsin_service::web::Body;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::app::App;
 
@@ -88,6 +88,7 @@ async fn watch(
     let mut ticks = tokio::time::interval(LOOK_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut looks = 0;
+    let mut changed_at = None::<Instant>;
     if sender.try_send(event("hello", "1")).is_err() {
         return;
     }
@@ -97,7 +98,9 @@ async fn watch(
             () = stop.cancelled() => return,
             () = sender.closed() => return,
         }
-        let versions = PageVersions::now(&app);
+
+        let is_paused = changed_at.is_some_and(|at| at.elapsed() < app.streams.refresh_pause());
+        let versions = if is_paused { sent } else { PageVersions::now(&app) };
         looks += 1;
         let next = if versions != sent {
             event("changed", &versions.differing(sent))
@@ -108,6 +111,7 @@ async fn watch(
         };
         // A slow client gets it later, with further changes.
         if sender.try_send(next).is_ok() {
+            changed_at = if versions == sent { changed_at } else { Some(Instant::now()) };
             (sent, looks) = (versions, 0);
         }
     }

@@ -271,7 +271,7 @@ pub(crate) fn ended(
         labels: ranked_chips(latest?),
         alert,
         is_permitted: request.actor.responds_to(labels),
-        answer: marks::summary(&app.engine, &app.engine.deliveries(&[alert]).concat()),
+        answer: marks::summary(&app.engine, &app.engine.deliveries_of(alert)),
         timeline: ShownTimeline::new(timelines, request.now),
     };
     Some(answer(request, &page))

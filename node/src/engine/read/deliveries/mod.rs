@@ -32,6 +32,21 @@ use state::{ClosedHours, Delivery, DeliveryState, Target};
 /// Alerts whose groups are found under one lock of the groups, for which flushes wait.
 const FOUND_TOGETHER: usize = 1024;
 
+impl Shared {
+    /// As [`DeliveryReader::of_alerts`], but reads only some alerts at a time: the deliveries of a
+    /// storm take as much memory as its alerts.
+    pub(in crate::engine) fn current_deliveries(
+        &self,
+        alerts: &[Fingerprint],
+    ) -> impl Iterator<Item = Vec<Delivery>> {
+        let mut reader = DeliveryReader::new(self);
+
+        alerts
+            .chunks(self.options.memory.deliveries_together())
+            .flat_map(move |some| reader.of_alerts(some))
+    }
+}
+
 /// Reads deliveries at one moment.
 pub(in crate::engine) struct DeliveryReader<'a> {
     shared: &'a Shared,
@@ -53,7 +68,7 @@ impl<'a> DeliveryReader<'a> {
     }
 
     /// The deliveries of each of these alerts, in the order of the routes.
-    pub(in crate::engine) fn of_alerts(&mut self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
+    fn of_alerts(&mut self, alerts: &[Fingerprint]) -> Vec<Vec<Delivery>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for chunk in alerts.chunks(FOUND_TOGETHER) {
             self.shared.dispatch.read(|groups| {

@@ -1,7 +1,7 @@
 //! Builds ledgers from what Alertmanager and releases without ledgers have stored. Runs once, at
 //! the start; afterwards the notification log is only written.
 
-use tocsin_core::ledger::{Ledger, Moment};
+use tocsin_core::ledger::Moment;
 use tocsin_core::log_key::LogKey;
 
 use crate::engine::state::Shared;
@@ -37,7 +37,7 @@ impl Shared {
         const EARLIEST_MOMENT: Moment = Moment(2);
 
         let LedgerView { ledger, key, .. } = view;
-        let is_new = *ledger == Ledger::default();
+        let is_new = ledger.is_new();
         let logged = self.tables.log.get_if(key, |at, stamp| ledger.lacks(at, Moment(stamp.hlc)));
         let moment = logged.as_ref().map(|logged| Moment(logged.stamp.hlc));
 

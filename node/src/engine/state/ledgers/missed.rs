@@ -106,16 +106,18 @@ impl Shared {
     ) {
         for ((index, key), alerts) in debts {
             let Some(route) = active.routes().get(index) else { continue };
+            let owed = Vec::from_iter(alerts.iter().map(|(alert, _)| *alert));
             host::progress();
 
             for integration in active.own_integrations(&route.receiver) {
                 let mut view = LedgerView::read(&self.tables, active, &key, integration);
                 let moment = self.next_moment();
+                view.end_evicted_outages(&self.tables, &owed, moment);
                 alerts.iter().for_each(|(_, debt)| owe(&mut view.ledger, *debt, moment));
                 view.save(self, route);
             }
 
-            alerts.iter().for_each(|(alert, _)| self.tables.alerts.rejoin(*alert));
+            owed.iter().for_each(|alert| self.tables.alerts.rejoin(*alert));
             self.dispatch.flush_unless_active(index, &key, self.clock.now());
         }
     }

@@ -10,16 +10,17 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use tocsin_cluster::{Stamp, Writer};
-use tocsin_core::label::AlertHash;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::route::Route;
-use tocsin_core::time;
+use tocsin_core::{firing_period, time};
 
 use crate::engine::active::ActiveConfig;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
 use crate::engine::tables::Tables;
+use crate::engine::tables::evictions::Evictable;
 use crate::engine::tables::ledger::{Addressee, StoredLedger};
 
 /// Everything that is known about one pair of group and integration.
@@ -57,9 +58,38 @@ impl LedgerView {
             }
         }
 
+        if stored.is_none()
+            && ledger.is_new()
+            && let Some(horizon) = tables.evictions.horizon(Evictable::PastGroups)
+        {
+            ledger = Ledger::after(horizon);
+        }
+
         let key = integration.entry_key(group_key);
         let foreign_attempt = pending_moment(&ledger).filter(|moment| Some(*moment) != own_attempt);
         Self { ledger, key, has_moved, stored, addressee: Arc::clone(own), foreign_attempt }
+    }
+
+    /// Makes these alerts news if the ledger knows only an earlier outage of theirs. Such a ledger
+    /// comes from a node that was away while the cluster finished and evicted the ledger.
+    pub(in crate::engine) fn end_evicted_outages(
+        &mut self,
+        tables: &Tables,
+        alerts: &[Fingerprint],
+        moment: Moment,
+    ) {
+        let horizon = tables.evictions.horizon(Evictable::PastGroups);
+        let known = horizon.map(|at| self.ledger.known_before(at)).unwrap_or_default();
+        if known.is_empty() {
+            return;
+        }
+
+        tables.alerts.each(alerts, |alert| {
+            let hash = alert.hash_xx();
+            if known.binary_search(&hash).is_ok() {
+                self.ledger.mark_stale(hash, firing_period::began_at(&alert.times()), moment);
+            }
+        });
     }
 
     /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt
@@ -76,7 +106,7 @@ impl LedgerView {
     pub(in crate::engine) fn needs_write(&self, shared: &Shared, route: &Route) -> bool {
         let own = self.without_foreign_attempt();
         let ledger = own.as_ref().unwrap_or(&self.ledger);
-        let Some(stored) = &self.stored else { return *ledger != Ledger::default() };
+        let Some(stored) = &self.stored else { return !ledger.is_new() };
         let renew_by = time::add(shared.clock.now(), lifetime(shared, route) / 2);
 
         stored.decode() != *ledger
@@ -186,6 +216,25 @@ pub(in crate::engine) fn abandoned(
         })
     };
     all.iter().filter(|ledger| !is_read(ledger) && !is_continued(ledger)).cloned().collect()
+}
+
+/// Whether a group owes nothing, and has neither an open incident nor a notified alert that fires.
+pub(in crate::engine::state) fn is_finished(
+    tables: &Tables,
+    active: &ActiveConfig,
+    group_key: &str,
+) -> bool {
+    let are_finished = |all: Vec<StoredLedger>| all.iter().all(|one| one.decode().is_finished());
+
+    // After a reload, the successor of a ledger finishes in its place.
+    let have_finished_successors = || {
+        let names = receivers(tables, active, group_key).into_iter();
+        let mut views = names.flat_map(|name| of_group(tables, active, group_key, name));
+
+        views.all(|view| view.is_finished()) && are_finished(abandoned(tables, active, group_key))
+    };
+
+    are_finished(tables.ledgers.of_group(group_key)) || have_finished_successors()
 }
 
 /// The ledgers of all integrations of a group's receiver.

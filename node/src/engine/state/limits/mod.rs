@@ -1,7 +1,7 @@
 //! The limits that all senders share, as responses, logs, metrics and pages report them.
 
+mod eviction;
 pub(super) mod message_budget;
-mod past;
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tocsin_core::time;
 use tocsin_service::metrics::{Counter, Family, Registry};
 
 use crate::engine::state::Shared;
-pub use past::HistoryLimit;
+pub use eviction::HistoryLimit;
 
 /// Memory counts as full this long after a refusal: the room that is left fits only smaller alerts.
 const FULL_AFTER_REFUSAL: Duration = Duration::from_secs(5 * 60);
@@ -74,7 +74,7 @@ impl LimitStatus {
             let percent = (self.usage.withheld * 100).div_ceil(self.usage.max);
             return format!(
                 "The delivery records of past groups use {percent}% of the limit, and are kept for \
-                 --data.retention. Raise the limit, or group by labels that change less often."
+                 two hours. Raise the limit, or group by labels that change less often."
             );
         }
 

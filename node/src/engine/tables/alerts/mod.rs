@@ -211,6 +211,7 @@ impl AlertTable {
             AlertQuotas { count: Quota::new(max), bytes: Quota::new(max_bytes), teams };
         let mut slots = self.slots.lock();
 
+        quotas.bytes.withhold(slots.quotas.bytes.usage().withheld);
         for alert in slots.live() {
             quotas.resize(&alert, 0, alert.slot.charged_bytes as usize);
         }
@@ -525,10 +526,7 @@ mod tests {
     impl Fixture {
         fn new() -> Self {
             let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-            Self {
-                alerts: Tables::new(&clock, crate::Options::default().data_retention).alerts,
-                hlc: 0,
-            }
+            Self { alerts: Tables::new(&clock, &crate::Options::default()).alerts, hlc: 0 }
         }
 
         /// Puts an alert as a peer's record.

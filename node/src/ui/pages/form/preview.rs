@@ -159,7 +159,7 @@ impl ScopePreview {
     /// Such as `Matches 3 alerts of the last week: 0 firing, 1 critical`.
     pub(super) fn summary(&self, period: &Duration) -> String {
         let Self { firing, recent, critical, .. } = *self;
-        let is_short = *period < timeline::kept_for(0);
+        let is_short = *period < timeline::KEPT_FOR;
         let period = if is_short { time::span(*period) } else { "week".to_owned() };
         let critical = if critical > 0 { format!(", {critical} critical") } else { String::new() };
 
@@ -300,9 +300,9 @@ mod tests {
         preview.add(&Labels::from([("severity", "error")]), LastFired::Recently);
         preview.add(&Labels::from([("severity", "critical")]), LastFired::Earlier);
 
-        for (timelines, period) in [(10, "week"), (timeline::TIMELINES_MAX, "6 h")] {
+        for (hours, period) in [(168, "week"), (6, "6 h")] {
             let expected = format!("Matches 2 alerts of the last {period}: 1 firing, 1 critical");
-            assert_eq!(preview.summary(&timeline::kept_for(timelines)), expected);
+            assert_eq!(preview.summary(&Duration::from_secs(hours * 3600)), expected);
         }
     }
 }

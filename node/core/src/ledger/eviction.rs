@@ -1,0 +1,37 @@
+//! Ledgers in a cluster that has evicted past groups up to a *horizon*.
+//!
+//! A node that was away can bring back any earlier version of an evicted ledger. That version may
+//! cause a duplicate, but must never hide a later outage.
+
+use jiff::Timestamp;
+
+use super::{Ledger, Moment};
+use crate::label::AlertHash;
+
+impl Ledger {
+    /// A new ledger, whose episodes follow those of any ledger that was evicted.
+    #[must_use]
+    pub fn after(horizon: Timestamp) -> Self {
+        Self { evicted: Moment::at(horizon), ..Self::default() }
+    }
+
+    /// Whether nothing has happened to the ledger, so that it need not be stored.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        *self == Self { evicted: self.evicted, ..Self::default() }
+    }
+
+    /// Whether the ledger owes nothing, and has neither an open incident nor a firing alert.
+    #[must_use]
+    pub fn is_finished(&self) -> bool {
+        self.needed().next().is_none()
+    }
+
+    /// The known alerts, sorted, whose resolution may have been evicted.
+    #[must_use]
+    pub fn known_before(&self, horizon: Timestamp) -> Vec<AlertHash> {
+        let old = self.rows.iter().filter(|(_, row)| row.touched < Moment::at(horizon));
+
+        old.filter(|(_, row)| row.is_known()).map(|(hash, _)| *hash).collect()
+    }
+}
