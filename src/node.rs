@@ -153,6 +153,10 @@ fn warn_of_template_files(options: &Options, warnings: &mut BTreeSet<Code>) {
     }
 }
 
+/// Enough for the pages and large posts that are worked on at a time. Tokio would start a further
+/// thread whenever none is idle at that instant, and each thread keeps memory of its own.
+const BLOCKING_THREADS_MAX: usize = 10;
+
 fn serve(options: Options) -> Result<(), String> {
     log::STDERR.start_writer().map_err(|error| format!("cannot start threads: {error}"))?;
     host::reserve_threads();
@@ -161,6 +165,7 @@ fn serve(options: Options) -> Result<(), String> {
     // One thread: two would spend their time on waking each other. What takes long is done apart.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start threads: {error}"))?;

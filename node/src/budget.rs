@@ -7,6 +7,9 @@ use tocsin_service::capacity::{self, MemoryLimit};
 use tocsin_service::size::parse_size;
 
 const MIN_BYTES: usize = 64 << 20;
+/// What the program itself needs, whatever it stores.
+const FIXED_BYTES: usize = 32 << 20;
+const SMALL_BELOW_BYTES: usize = 512 << 20;
 
 /// The memory budget of the whole process. Results are bytes unless they say otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +24,11 @@ impl MemoryBudget {
         self.bytes
     }
 
+    /// Whether the budget has no room for the free memory that the allocator likes to keep.
+    pub(crate) fn is_small(self) -> bool {
+        self.bytes < SMALL_BELOW_BYTES
+    }
+
     /// Stored alerts with their groups.
     pub(crate) fn alerts(self) -> usize {
         self.bytes / 2
@@ -28,17 +36,17 @@ impl MemoryBudget {
 
     /// The delivery records of past groups. Those that cannot yield yet also use the alerts' share.
     pub(crate) fn past_groups(self) -> usize {
-        self.bytes / 16
+        self.beyond_fixed() / 16
     }
 
     /// The timelines of alerts.
     pub(crate) fn history(self) -> usize {
-        self.bytes / 8
+        self.beyond_fixed() / 8
     }
 
     /// Silences and acknowledgements, without their compiled regular expressions.
     pub(crate) fn silences(self) -> usize {
-        self.bytes / 8
+        self.beyond_fixed() / 8
     }
 
     /// Compiled regular expressions of silences.
@@ -77,9 +85,18 @@ impl MemoryBudget {
         self.bytes / (64 << 10)
     }
 
+    /// The number of pages and lists that are made at a time. Each may count all alerts.
+    pub(crate) fn pages(self) -> usize {
+        self.bytes / (128 << 20)
+    }
+
     /// The number of alerts whose deliveries a page or a response holds at a time.
     pub(crate) fn deliveries_together(self) -> usize {
         self.bytes / (64 << 10)
+    }
+
+    fn beyond_fixed(self) -> usize {
+        self.bytes - FIXED_BYTES
     }
 
     /// Leaves a fifth to the kernel and to other processes.

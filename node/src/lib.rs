@@ -93,6 +93,10 @@ pub async fn run(
     let starting = AbortOnDropHandle::new(tokio::spawn(exit_once_stopped(stop.clone())));
     std::fs::create_dir_all(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
+    if options.memory.is_small() {
+        memory::return_promptly();
+    }
+
     let system = Arc::new(Notifier::from_environment());
     let deliveries = CancellationToken::new();
     let machine = clock;

@@ -160,14 +160,17 @@ impl Silence {
     #[must_use]
     pub fn stored_bytes(&self) -> usize {
         const SILENCE_BYTES: usize = 768;
-        const PAIR_BYTES: usize = 128;
+        const PAIR_BYTES: usize = 112;
+        /// The indexes copy the texts of matchers.
+        const COPIES: usize = 3;
 
-        let matchers = self.matcher_sets.iter().flatten().map(|one| (one.name(), one.value()));
-        let pairs = matchers.chain(self.annotations.iter());
+        let matchers = self.matcher_sets.iter().flatten();
+        let matchers = matchers.map(|one| COPIES * (one.name().len() + one.value().len()));
+        let annotations = self.annotations.iter().map(|(name, value)| name.len() + value.len());
         let texts = [&self.created_by, &self.comment, &self.logins.created, &self.logins.updated];
 
         SILENCE_BYTES
-            + pairs.map(|(name, value)| PAIR_BYTES + name.len() + value.len()).sum::<usize>()
+            + matchers.chain(annotations).map(|bytes| PAIR_BYTES + bytes).sum::<usize>()
             + texts.iter().map(|text| text.len()).sum::<usize>()
     }
 

@@ -14,6 +14,13 @@ pub fn return_unused() {
     mimalloc::collect(true);
 }
 
+/// Gives free pages back at once, also under load. That costs CPU, and lowers the peaks.
+pub fn return_promptly() {
+    const DELAY_MS: std::ffi::c_long = 10;
+
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, DELAY_MS);
+}
+
 /// Calls [`return_unused`] from time to time, on a runtime with one thread.
 pub async fn keep_returning() {
     loop {

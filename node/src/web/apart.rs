@@ -3,19 +3,21 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::ready;
+use std::time::Duration;
 
-use tocsin_service::host;
+use tocsin_service::{host, memory};
 use tokio::sync::Semaphore;
 
-/// Pages and GETs that are worked on at a time: each may copy all groups. Further ones wait; it is below the default limit of GETs, so that
-/// a burst of them is not refused.
-const THREADS_MAX: usize = 4;
+/// Requests that are worked on at a time. Further ones wait.
+pub(super) const THREADS_MAX: usize = 4;
+/// Work that takes longer may have freed much memory, which its thread would keep for itself.
+const LARGE_WORK: Duration = Duration::from_millis(5);
 
 pub(super) struct Apart(Semaphore);
 
 impl Apart {
-    pub(super) fn new() -> Self {
-        Self(Semaphore::new(THREADS_MAX))
+    pub(super) fn new(threads: usize) -> Self {
+        Self(Semaphore::new(threads.clamp(1, THREADS_MAX)))
     }
 
     /// Does `work`, which may walk over whole tables, while another thread takes over all else of this one. Work that waits, as for a
@@ -25,7 +27,16 @@ impl Apart {
         poll_fn(|context| {
             let _permit = ready!(turn.as_mut().poll(context));
             turn.set(self.0.acquire());
-            host::in_place(|| work.as_mut().poll(context))
+
+            host::in_place(|| {
+                let began = host::real_uptime();
+                let result = work.as_mut().poll(context);
+
+                if host::real_uptime().saturating_sub(began) > LARGE_WORK {
+                    memory::return_unused();
+                }
+                result
+            })
         })
         .await
     }
@@ -34,7 +45,6 @@ impl Apart {
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, Barrier};
-    use std::time::Duration;
 
     use futures_util::FutureExt as _;
 
@@ -42,7 +52,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_few_work_at_a_time_and_hold_up_no_other_task() {
-        let (apart, end) = (Arc::new(Apart::new()), Arc::new(Barrier::new(THREADS_MAX + 1)));
+        let (apart, end) =
+            (Arc::new(Apart::new(THREADS_MAX)), Arc::new(Barrier::new(THREADS_MAX + 1)));
         let mut waiting = pin!(apart.run(std::future::pending::<()>()));
         assert_eq!(waiting.as_mut().now_or_never(), None);
         let (sender, mut begun) = tokio::sync::mpsc::channel(THREADS_MAX);

@@ -70,7 +70,7 @@ impl Web {
             0 => std::thread::available_parallelism().map_or(8, |count| count.get().max(8)),
             max => max,
         };
-        let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new()));
+        let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new(options.memory.pages())));
         Self {
             refused_posts: Arc::new(RefusedPosts::new(app.engine.cluster().registry())),
             refused_origins: Arc::default(),
@@ -78,7 +78,7 @@ impl Web {
             guard: Arc::new(AccessGuard::new(access)),
             gets,
             apart,
-            large_posts: Arc::new(Apart::new()),
+            large_posts: Arc::new(Apart::new(apart::THREADS_MAX)),
             cluster_header: Arc::default(),
         }
     }

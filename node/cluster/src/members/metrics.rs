@@ -364,12 +364,12 @@ mod tests {
         let counts = Counts::new(&Registry::new(), &Options::alone());
         let at = |ms: u64| Duration::from_millis(5_000 + ms);
         counts.ticked(at(0));
-        assert_eq!(counts.stall(at(1_100)), None);
-        assert_eq!(counts.stalls(at(1_100)), 0);
-        assert_eq!(counts.stalls(at(1_300)), 1);
-        assert_eq!(counts.stall(at(1_300)), Some(Duration::from_millis(1_300)));
-        counts.ticked(at(1_300));
-        assert_eq!(counts.stalls(at(1_301)), 1);
+        assert_eq!(counts.stall(at(1_900)), None);
+        assert_eq!(counts.stalls(at(1_900)), 0);
+        assert_eq!(counts.stalls(at(2_100)), 1);
+        assert_eq!(counts.stall(at(2_100)), Some(Duration::from_millis(2_100)));
+        counts.ticked(at(2_100));
+        assert_eq!(counts.stalls(at(2_101)), 1);
     }
 
     #[test]

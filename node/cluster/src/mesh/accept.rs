@@ -217,7 +217,7 @@ impl Session {
             let is_dialled = lock(&core.members).is_open(&peer.id, ConnectionKind::ControlOut);
             dial::ensure(&core, address, !is_dialled);
         }
-        let (tx, rx) = mpsc::channel(64);
+        let (tx, rx) = mpsc::channel(32);
         let writer = core.spawn(stream::write_all(Arc::clone(&core), opened.writer, rx));
         let session = async {
             if data {

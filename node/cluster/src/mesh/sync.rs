@@ -14,8 +14,6 @@ use crate::wire::message::{
 
 /// Fingerprints (8 bytes each) after which a message ends; a bucket is never split.
 const FINGERPRINTS_PER_MESSAGE: usize = 250_000;
-/// Records read from the tables at a time.
-const RECORDS_PER_STEP: usize = 512;
 
 /// Why a sync failed.
 #[derive(Debug, thiserror::Error)]
@@ -251,7 +249,14 @@ async fn send_records(
         .filter(|record| !theirs.contains(&record.fingerprint()));
     let mut given = 0;
     loop {
-        let step: Vec<Record> = records.by_ref().take(RECORDS_PER_STEP).collect();
+        let (mut step, mut bytes) = (Vec::new(), 0);
+        while bytes < record::BATCH_BYTES / 2
+            && let Some(record) = records.next()
+        {
+            bytes += record.size();
+            step.push(record);
+        }
+
         if step.is_empty() {
             return Ok(given);
         }

@@ -225,7 +225,7 @@ mod tests {
     }
 
     fn open() -> Link {
-        let link = Link::new("b", 1 << 20, Arc::default());
+        let link = Link::new("b", 64 << 20, Arc::default());
         link.open();
         link.set_live(true);
         link

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_service::host;
 use tokio::sync::Notify;
@@ -182,7 +182,7 @@ impl LedgerTable {
         (addressee, group_key): (&Addressee, &str),
         ledger: &mut Ledger,
         known: Option<Stamp>,
-        expires_at: Timestamp,
+        (moment, expires_at): (Moment, Timestamp),
     ) {
         if let Some(newer) = self.get(addressee, group_key).filter(|one| Some(one.stamp) != known) {
             ledger.merge(newer.decode());
@@ -195,8 +195,8 @@ impl LedgerTable {
             expires_at_ms: expires_at.as_millisecond(),
             body: ledger_body::encode(ledger),
         };
-        let moment = writer.moment();
-        writer.put_decoded(draft, moment, |record| self.store(addressee, group_key, record, true));
+        writer
+            .put_decoded(draft, moment.0, |record| self.store(addressee, group_key, record, true));
     }
 
     /// Makes the waiting deliveries of a group read its ledgers again, as a peer's write does.

@@ -203,7 +203,11 @@ impl SilenceTable {
     }
 
     /// The sum of `bytes` for the silences of one creator.
-    pub(in crate::engine) fn bytes_of(&self, creator: &str, bytes: fn(&Silence) -> usize) -> usize {
+    pub(in crate::engine) fn bytes_of(
+        &self,
+        creator: &str,
+        bytes: impl Fn(&Silence) -> usize,
+    ) -> usize {
         let inner = self.lock();
         let own = inner.rows.values().filter(|row| *row.silence.created_by == *creator);
         own.map(|row| bytes(&row.silence)).sum()

@@ -32,7 +32,7 @@ async fn small_node() -> (World, TestNode) {
     let world = World::new().await;
     world.configure(CONFIG);
 
-    let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
+    let options = Options { memory: "96MiB".parse().unwrap(), ..world.options() };
     let node = world.node_on_disk_with("one", options).await;
     (world, node)
 }
@@ -212,6 +212,28 @@ async fn an_evicted_episode_is_no_missed_outage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_migration_past_groups_go_at_once_and_nothing_pages_again() {
+    let (world, original) = small_node().await;
+    original.fire(&["Lasting"]).await;
+    for first in [0, 15, 30] {
+        fire_large(&original, "Past", first..first + 15, hms(0, 1, 0)).await;
+        world.run(&[&original], hms(0, 10, 0)).await;
+    }
+    original.stop().await;
+    world.sink.take();
+
+    // The new node has only the files that Alertmanager would have written.
+    world.run(&[], hms(3, 0, 0)).await;
+    let options = Options { memory: "96MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    assert!(groups(&node, "Past") <= 30, "{}", groups(&node, "Past"));
+
+    post_from(&node, Sender::Evaluator, "Lasting", 0, Some(86_400)).await;
+    wait(&world, &[&node], hms(0, 10, 0)).await;
+    assert_eq!(texts(&world), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_history_drops_its_oldest_finished_entries() {
     let (world, node) = small_node().await;
     node.fire(&["Lasting", "Early"]).await;
@@ -273,7 +295,7 @@ async fn create(node: &TestNode, creator: &str, length: Duration) -> Option<Box<
 async fn bulk_requests_are_refused_first_and_a_person_last() {
     let (world, node) = small_node().await;
     let names =
-        Vec::from_iter((0..400).map(|number| format!("Quiet/{number}{}", "x".repeat(20_000))));
+        Vec::from_iter((0..400).map(|number| format!("Quiet/{number}{}", "x".repeat(6_500))));
     for some in names.chunks(50) {
         node.fire(&Vec::from_iter(some.iter().map(String::as_str))).await;
         world.run(&[&node], hms(0, 0, 1)).await;
@@ -290,9 +312,9 @@ async fn bulk_requests_are_refused_first_and_a_person_last() {
     assert!(first.refusal().unwrap().0.contains("no memory is left for silences"));
     assert!((300..335).contains(&first.accepted.len()), "{}", first.accepted.len());
 
-    let id = create(&node, "ann", hms(1, 0, 0)).await.unwrap();
+    assert!(create(&node, "script", hms(1, 0, 0)).await.is_some());
     while create(&node, "script", hms(1, 0, 0)).await.is_some() {}
-    assert!(create(&node, "bob", hms(1, 0, 0)).await.is_some());
+    let id = create(&node, "ann", hms(1, 0, 0)).await.unwrap();
 
     let extended = acknowledge(2).await;
     let prolonged = extended.accepted.iter().filter(|(effect, _)| *effect == AckEffect::Prolonged);

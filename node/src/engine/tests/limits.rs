@@ -173,7 +173,7 @@ async fn one_post_cannot_outrun_the_charge_for_its_groups() {
 #[tokio::test(start_paused = true)]
 async fn past_groups_leave_less_room_for_large_consumers_and_are_named() {
     let (_world, node) = start().await;
-    let _key = node.shared.tables.group_keys.shared(&"x".repeat(34 << 20));
+    let _key = node.shared.tables.group_keys.shared(&"x".repeat(32 << 20));
     node.shared.sweep();
 
     let reason = post(&node, runaway(0..2, 100_000)).await;

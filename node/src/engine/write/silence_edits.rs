@@ -249,7 +249,7 @@ fn check(
 }
 
 /// Bulk requests may fill eight tenths of the share, and other requests nine. The last tenth is for
-/// creators who hold under 1 %, so that a runaway script keeps no person out.
+/// edits, and for creators who hold under 1 %, so that a runaway script keeps no person out.
 fn check_memory(
     shared: &Shared,
     edit: &Edit,
@@ -267,10 +267,17 @@ fn check_memory(
     let table = &shared.tables.silences;
     let share = shared.options.memory.silences();
     let fits = |tenths| table.stored_bytes() + added <= share / 10 * tenths;
-    let is_small =
-        || table.bytes_of(&edit.silence().created_by, Silence::stored_bytes) < share / 100;
 
-    let has_room = if is_bulk { fits(8) } else { fits(9) || (fits(10) && is_small()) };
+    // Somebody who has acknowledged a storm can still silence it.
+    let own_bytes = |one: &Silence| {
+        let is_same_kind = one.is_acknowledgement() == edit.silence().is_acknowledgement();
+        if is_same_kind { one.stored_bytes() } else { 0 }
+    };
+    let is_small = || table.bytes_of(&edit.silence().created_by, own_bytes) < share / 100;
+    let replaces = matches!(edit, Edit::Create { ended: Some(_), .. });
+
+    let has_room =
+        if is_bulk { fits(8) } else { fits(9) || (fits(10) && (replaces || is_small())) };
     has_room.then_some(()).ok_or(InvalidSilence::Memory)
 }
 

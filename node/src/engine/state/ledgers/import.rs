@@ -25,8 +25,13 @@ impl Shared {
                 continue;
             }
             let route = routes.of_group(key.group_key, key.receiver).into_iter().next();
-            if let Some(route) = route.and_then(|route| routes.get(route)) {
-                view.save(self, route);
+            let Some(route) = route.and_then(|route| routes.get(route)) else { continue };
+
+            // A group that has finished long ago may be evicted at once.
+            let is_past = view.stored.is_none() && view.ledger.is_finished();
+            match view.ledger.sent.as_ref().map(|sent| sent.moment).filter(|_| is_past) {
+                Some(sent) => self.cluster.put(|writer| view.write_at(self, route, writer, sent)),
+                None => view.save(self, route),
             }
         }
     }

@@ -87,7 +87,13 @@ impl LedgerView {
         tables.alerts.each(alerts, |alert| {
             let hash = alert.hash_xx();
             if known.binary_search(&hash).is_ok() {
-                self.ledger.mark_stale(hash, firing_period::began_at(&alert.times()), moment);
+                // After a migration, an outage is older than its first post.
+                let times = alert.times();
+                self.ledger.mark_stale(
+                    hash,
+                    firing_period::began_at(&times).min(times.starts_at),
+                    moment,
+                );
             }
         });
     }
@@ -127,13 +133,25 @@ impl LedgerView {
         route: &Route,
         writer: &mut Writer<'_>,
     ) {
+        let moment = Moment(writer.moment());
+        self.write_at(shared, route, writer, moment);
+    }
+
+    /// `moment` becomes the record's stamp, by which a past group's age is judged.
+    fn write_at(
+        &mut self,
+        shared: &Shared,
+        route: &Route,
+        writer: &mut Writer<'_>,
+        moment: Moment,
+    ) {
         let key = (&*self.addressee, self.key.group_key());
         let known: Option<Stamp> = self.stored.as_ref().map(|stored| stored.stamp);
         let expires_at = time::add(shared.clock.now(), lifetime(shared, route));
 
         let mut own = self.without_foreign_attempt();
         let ledger = own.as_mut().unwrap_or(&mut self.ledger);
-        shared.tables.ledgers.write(writer, key, ledger, known, expires_at);
+        shared.tables.ledgers.write(writer, key, ledger, known, (moment, expires_at));
     }
 }
 
