@@ -133,6 +133,8 @@ struct Slot {
     digests: Vec<u64>,
     /// No record of the kind expires before this.
     next_expiry: i64,
+    /// See [`State::has_removed`].
+    removed_bytes: usize,
 }
 
 impl State {
@@ -194,6 +196,18 @@ impl State {
     /// The whole record under `key`.
     pub(crate) fn read(&self, kind: Kind, key: &[u8]) -> Option<Record> {
         self.table(kind)?.read(key)
+    }
+
+    /// Whether records of this size have expired or been evicted since the last such answer.
+    pub(crate) fn has_removed(&self, bytes: usize) -> bool {
+        let mut inner = lock(&self.inner);
+        let has_removed =
+            inner.kinds.values().map(|slot| slot.removed_bytes).sum::<usize>() >= bytes;
+
+        if has_removed {
+            inner.kinds.values_mut().for_each(|slot| slot.removed_bytes = 0);
+        }
+        has_removed
     }
 
     /// Removes the loaded alerts that have expired, unless [`Table::kept_until`] prolongs them.
@@ -486,7 +500,7 @@ fn count_malformed(record: &Record, error: &Malformed, counts: &StateCounts) {
 
 impl Slot {
     fn new(table: Arc<dyn Table>) -> Self {
-        Self { table, digests: vec![0; BUCKETS], next_expiry: i64::MAX }
+        Self { table, digests: vec![0; BUCKETS], next_expiry: i64::MAX, removed_bytes: 0 }
     }
 
     fn change(&self, record: Record) -> Change {
@@ -512,10 +526,10 @@ impl Slot {
     }
 
     fn remove(&mut self, key: &[u8]) {
-        let Some((stamp, _)) = self.table.stamp(key) else { return };
-        let hash = key_hash(key);
+        let Some(record) = self.table.read(key) else { return };
 
-        self.digests[bucket_of(hash)] ^= fingerprint(hash, stamp);
+        self.digests[bucket_of(key_hash(key))] ^= record.fingerprint();
+        self.removed_bytes += record.size();
         self.table.remove(key);
     }
 
@@ -707,6 +721,7 @@ mod tests {
 
         assert!(changes.is_empty());
         assert_eq!(state.roots(), [(kind::ALERT, 0)]);
+        assert_eq!([1000, 10, 10].map(|bytes| state.has_removed(bytes)), [false, true, false]);
     }
 
     #[test]

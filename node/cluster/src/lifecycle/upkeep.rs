@@ -20,6 +20,10 @@ pub(super) async fn run(core: &Core) {
     let mut saw_fewer = false;
     loop {
         core.state.expire(core.now_ms());
+        // A start would load these records beside those that have taken their place.
+        if core.state.has_removed(core.options.queue_bytes / 2) {
+            core.store.request_snapshot();
+        }
         warn_of_clocks(core);
 
         let healthy = core.store.facts().healthy;

@@ -70,8 +70,8 @@ struct Queue {
     notices: Vec<Notice>,
     /// Number of appends at which the writer is woken.
     wake_at: usize,
-    /// An append was refused: a snapshot is needed.
-    overflown: bool,
+    /// An append was refused, or the files hold many removed records.
+    needs_snapshot: bool,
     /// Result of a snapshot that has ended.
     snapshot: Option<io::Result<Snapshot>>,
     closed: bool,
@@ -151,7 +151,7 @@ impl Store for Log {
         let size: usize = changes.iter().map(|change| change.record.size()).sum();
         let mut queue = lock(&self.shared.queue);
         if queue.closed || self.shared.queue_bytes < queue.bytes + size {
-            queue.overflown = true;
+            queue.needs_snapshot = true;
             drop(queue);
             return notice.into_iter().for_each(|notice| (notice.call)(false));
         }
@@ -163,6 +163,11 @@ impl Store for Log {
             drop(queue);
             self.shared.wake.notify_one();
         }
+    }
+
+    fn request_snapshot(&self) {
+        lock(&self.shared.queue).needs_snapshot = true;
+        self.shared.wake.notify_one();
     }
 
     fn facts(&self) -> StoreFacts {
@@ -272,7 +277,7 @@ impl Segment {
 
 impl Queue {
     fn is_urgent(&self) -> bool {
-        self.closed || self.snapshot.is_some()
+        self.closed || self.needs_snapshot || self.snapshot.is_some()
     }
 }
 
@@ -281,7 +286,7 @@ struct Group {
     writes: Vec<Vec<Change>>,
     bytes: usize,
     notices: Vec<Notice>,
-    overflown: bool,
+    needs_snapshot: bool,
     snapshot: Option<io::Result<Snapshot>>,
     closed: bool,
 }
@@ -403,7 +408,7 @@ impl LogWriter {
             writes: std::mem::take(&mut queue.writes),
             bytes: std::mem::take(&mut queue.bytes),
             notices: std::mem::take(&mut queue.notices),
-            overflown: std::mem::take(&mut queue.overflown),
+            needs_snapshot: std::mem::take(&mut queue.needs_snapshot),
             snapshot: queue.snapshot.take(),
             closed: queue.closed,
         }
@@ -431,7 +436,7 @@ impl LogWriter {
         if let Some(result) = round.snapshot {
             self.snapshot_ended(result);
         }
-        self.must_snapshot |= round.overflown;
+        self.must_snapshot |= round.needs_snapshot;
         if round.bytes == 0 {
             round.notices.into_iter().for_each(|notice| (notice.call)(true));
             return;

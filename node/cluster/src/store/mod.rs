@@ -43,6 +43,8 @@ pub(crate) type Source = Arc<dyn Fn(&mut dyn FnMut(Record)) + Send + Sync>;
 pub(crate) trait Store: Send + Sync + 'static {
     /// Takes the records of one write; never blocks. The notice is given also when they are lost.
     fn append(&self, changes: Vec<Change>, notice: Option<Notice>);
+    /// Replaces the stored records by the live ones soon; never blocks.
+    fn request_snapshot(&self) {}
     fn facts(&self) -> StoreFacts;
     /// Writes what is queued and stops; blocks until done.
     fn close(&self);
