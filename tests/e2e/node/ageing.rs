@@ -20,9 +20,11 @@ const CONTAINER_KIB: usize = 128 << 10;
 /// What a node derives from that container.
 const MEMORY_LIMIT: &str = "--memory.limit=102MiB";
 
-const PODS_PER_DAY: usize = 300;
+const PODS_PER_DAY: usize = 150;
 const SILENCED_PER_DAY: usize = 25;
 const HOSTS: usize = 300;
+/// More than the alerts' share holds.
+const STORM_MAX: usize = 35_000;
 
 /// A cluster whose clock the test moves.
 struct Site {
@@ -159,8 +161,8 @@ impl Site {
     }
 
     /// Fills the alerts' share, and lets people look at the storm and acknowledge it.
-    fn run_storm(&self) {
-        let storm = Vec::from_iter((0..60_000).map(storm_alert));
+    fn run_storm(&self) -> Vec<Value> {
+        let storm = Vec::from_iter((0..STORM_MAX).map(storm_alert));
         let refusal = self.try_post(&storm, 30 * MINUTE).expect_err("the share is full");
         assert!(refusal.contains("Storm{"), "{refusal}");
         self.load_pages();
@@ -170,6 +172,7 @@ impl Site {
         assert!(response.body.contains("no memory is left for silences"), "{}", response.body);
         self.silence(&self.nodes[1], "alertname", "Storm");
         self.load_pages();
+        storm
     }
 
     fn load_pages(&self) {
@@ -211,7 +214,7 @@ impl Site {
     }
 }
 
-/// With a long label, a few thousand past groups would keep the alerts of an outage out.
+/// With a long label, a few hundred pods fill the shares of past groups and history.
 fn pods(numbers: Range<usize>) -> Vec<Value> {
     let pod = |number: usize| {
         json!({
@@ -250,9 +253,11 @@ fn three_small_nodes_outlive_two_weeks_of_churn_a_storm_and_restarts_level_2() {
         }
     }
 
-    site.run_storm();
+    let storm = site.run_storm();
     (0..3).for_each(|index| site.restart(index));
+    assert_eq!(site.try_post(&storm, -1), Ok(()));
     site.jump(DAY);
+    site.wait_gauge("alertmanager_dispatcher_aggregation_groups", 0);
     site.wait_gauge("tocsin_alerts_stored", 0);
 
     let host = |host| json!({"alertname": "HostDown", "instance": format!("{host}")});
