@@ -44,7 +44,9 @@ impl Ledger {
         let is_over = |member: &MemberState| {
             member.status != Status::Firing || renewed.contains(&member.hash)
         };
-        if !renewed.is_empty() && self.is_incident_over(group, is_over) {
+        // The gap of an alert outside the incident says nothing about the incident.
+        let has_gap = renewed.iter().any(|hash| self.may_be_in_incident(*hash));
+        if has_gap && self.is_incident_over(group, is_over) {
             self.outdate_incident();
         }
     }

@@ -462,19 +462,25 @@ impl DayModel {
         let muted = (route.mute)((START + now) % DAY);
         let mut entry = self.log.remove(key).unwrap_or_default();
         let mut incident = &entry.last & &entry.unresolved;
-        let was_over = incident.iter().all(|id| {
+        let was_ended = |id: &Id| {
             // An expiry counts from the next flush that was due at the pace of the last message.
             let Stored { end, is_resolved, .. } = self.alerts[id];
             let was_due = !is_resolved && end + (entry.at - end).rem_euclid(route.interval) < now;
 
             !fires(id) && (was_due || !entry.firing.contains(id))
-        });
+        };
+        let ended = BTreeSet::from_iter(incident.iter().copied().filter(was_ended));
         entry.firing.retain(fires);
         let is_unmuted =
             |id: &Id| !muted && !self.is_inhibited(*id, now) && !self.is_silenced(*id, now);
         let unmuted: BTreeSet<_> = members.iter().copied().filter(is_unmuted).collect();
         let is_loud = |id: &Id| unmuted.contains(id);
         let firing: BTreeSet<_> = members.iter().copied().filter(fires).filter(is_loud).collect();
+        // An unmuted end closes the incident even if muted alerts still fire.
+        let closes_muted = ended.iter().any(is_loud);
+        let was_over =
+            incident.iter().all(|id| ended.contains(id) || (closes_muted && !is_loud(id)));
+
         // Without a live alert, any unmuted resolution closes an open incident.
         let is_open = !incident.is_empty();
         let closers = members.iter().copied().filter(|id| !fires(id) && is_loud(id));
@@ -493,6 +499,7 @@ impl DayModel {
 
             // An incident that an earlier flush has found resolved closes before a new alert pages.
             if was_over && !firing.is_empty() {
+                incident.retain(|id| !fires(id));
                 self.heard.push(self.line(route, &incident, now));
                 entry.listed_at.extend(incident.iter().map(|id| (*id, now)));
                 entry.unresolved.retain(|id| !incident.contains(id));
