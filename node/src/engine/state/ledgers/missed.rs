@@ -151,7 +151,7 @@ impl Downtime<'_> {
     ) -> Vec<(Fingerprint, AlertHash)> {
         let Self { shared, active, .. } = *self;
         let ledgers = ledgers::of_group(&shared.tables, active, key, &route.receiver);
-        let in_use = ledgers.iter().filter(|ledger| ledger.needed().next().is_some());
+        let in_use = ledgers.iter().filter(|ledger| !ledger.is_finished());
         let last_tick = in_use.flat_map(Ledger::ticks).max();
 
         let mut missed = Vec::new();

@@ -116,8 +116,7 @@ impl LedgerView {
         let renew_by = time::add(shared.clock.now(), lifetime(shared, route) / 2);
 
         stored.decode() != *ledger
-            || (stored.expires_at_ms < renew_by.as_millisecond()
-                && ledger.needed().next().is_some())
+            || (stored.expires_at_ms < renew_by.as_millisecond() && !ledger.is_finished())
     }
 
     /// Writes the ledger if that is needed, without waiting for the disk or a peer.

@@ -85,7 +85,7 @@ impl Shared {
             .read(|groups| Vec::from_iter(groups.iter().map(|one| Arc::clone(&one.key))));
         let current_set = KeySet::from_iter(&current);
 
-        let mut bytes = self.past_bytes(&current_set);
+        let bytes = self.past_bytes(&current_set);
         if bytes > share || tables.evictions.horizon(Evictable::PastGroups).is_some() {
             self.evict_ledgers(&current_set, bytes);
 
@@ -94,10 +94,10 @@ impl Shared {
             self.evict_keys(kind::HISTORY, tables.history.evicted_keys(&kept));
             self.evict_keys(kind::NOTIFIED, tables.notified.evicted_keys(&kept));
             tables.group_keys.sweep();
-            bytes = self.past_bytes(&current_set);
         }
 
-        tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(bytes.saturating_sub(share)));
+        let left = if bytes > share { self.past_bytes(&current_set) } else { bytes };
+        tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(left.saturating_sub(share)));
     }
 
     fn past_bytes(&self, current: &KeySet) -> usize {
