@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::{io, iter};
 
-use tocsin_cluster::ClusterError;
+use tocsin_cluster::{ClusterError, LOGINS_REMEDY};
 use tocsin_service::mistake::{Code, Mistakes};
 use tocsin_service::web::GateError;
 
@@ -50,6 +50,11 @@ pub enum NodeError {
     /// `--web.access-file`.
     #[error("--web.access-file: {0}")]
     Access(Mistakes),
+    /// The flags lack the logins that protected the restored data.
+    #[error(
+        "the restored backup is of a node with logins, but this node has none; {LOGINS_REMEDY}"
+    )]
+    RestoredWithoutLogins,
     /// A thread.
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),

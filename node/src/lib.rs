@@ -75,7 +75,7 @@ pub use error::NodeError;
 pub use health::is_flag_declared;
 pub use options::Options;
 pub use tocsin_cluster::backup;
-pub use validation::{CheckReport, check};
+pub use validation::{CheckReport, check, requires_logins};
 pub use version::VERSION;
 
 /// Runs a node until `stop`: it loads the configuration before it joins the cluster, and serves alerts before it is ready;
@@ -91,7 +91,7 @@ pub async fn run(
     // First of all: until then SIGHUP ends the process, and opening a large storage takes a while.
     let hangups = signal(SignalKind::hangup()).map_err(NodeError::Signal)?;
     let starting = AbortOnDropHandle::new(tokio::spawn(exit_once_stopped(stop.clone())));
-    std::fs::create_dir_all(&options.storage_path)
+    tocsin_cluster::create_private_directory(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
     if options.memory.is_small() {
         memory::return_promptly();
@@ -115,6 +115,9 @@ pub async fn run(
     let access = parts.access?;
     let active = parts.active?;
     let cluster_options = parts.cluster?;
+    if access::would_open_restored_data(&options, cluster_options.logins) {
+        return Err(NodeError::RestoredWithoutLogins);
+    }
 
     if options.notify_dry_run {
         warn!(

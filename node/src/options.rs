@@ -207,7 +207,7 @@ impl Default for Options {
             Options::from_arg_matches(&matches.expect("no flag is required"))
                 .expect("defaults are good")
         });
-        UNSET.clone()
+        Self { cluster: tocsin_cluster::Options::default(), ..UNSET.clone() }
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use tocsin_cluster::SyncMode;
+use tocsin_cluster::{Logins, SyncMode, Trust};
 use tocsin_core::matcher::{Matchers, lint};
 use tocsin_service::clock::Clock;
 use tocsin_service::mistake::Code;
@@ -13,7 +13,7 @@ use tocsin_service::web::Gate;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::access::AccessFile;
+use crate::access::{self, AccessFile};
 use crate::client::Deny;
 use crate::config::teams::Effect;
 use crate::engine::{self, ActiveConfig};
@@ -70,9 +70,7 @@ pub(crate) async fn validate(
     stop: CancellationToken,
 ) -> Validation {
     let external_url = external_url(options, listeners);
-    let gate = web::gate(options).map_err(NodeError::Web);
-    let users = gate.as_ref().ok().cloned().flatten();
-    let access = AccessFile::of(options, users).map_err(NodeError::Access);
+    let WebAccess { gate, access, logins } = WebAccess::load(options);
 
     let mut warnings = BTreeSet::new();
     let active =
@@ -87,8 +85,33 @@ pub(crate) async fn validate(
     }
     warn_of_heartbeats(options);
 
-    let cluster = cluster_options(options, &mut warnings);
+    let cluster = cluster_options(options, logins, &mut warnings);
     Validation { external_url, gate, access, active, cluster, warnings }
+}
+
+/// Whether a node with these flags requires logins. Paths must be valid in this process.
+#[must_use]
+pub fn requires_logins(options: &Options) -> bool {
+    WebAccess::load(options).logins == Logins::Required
+}
+
+/// `web.yml` and the access file.
+struct WebAccess {
+    gate: Result<Option<Arc<Gate>>, NodeError>,
+    access: Result<Option<AccessFile>, NodeError>,
+    /// Follows from the files that are valid.
+    logins: Logins,
+}
+
+impl WebAccess {
+    fn load(options: &Options) -> Self {
+        let gate = web::gate(options).map_err(NodeError::Web);
+        let users = gate.as_ref().ok().cloned().flatten();
+        let access = AccessFile::of(options, users.clone()).map_err(NodeError::Access);
+
+        let policy = access.as_ref().ok().and_then(Option::as_ref).map(AccessFile::last_policy);
+        Self { gate, access, logins: access::logins(users.as_deref(), policy.as_deref()) }
+    }
 }
 
 async fn load(
@@ -140,6 +163,7 @@ fn external_url(options: &Options, listeners: &[TcpListener]) -> Result<String, 
 
 fn cluster_options(
     options: &Options,
+    logins: Logins,
     warnings: &mut BTreeSet<Code>,
 ) -> Result<tocsin_cluster::Options, NodeError> {
     let cluster = tocsin_cluster::Options {
@@ -148,6 +172,7 @@ fn cluster_options(
         queue_bytes: options.memory.queues().min(options.cluster.queue_bytes),
         trust: credentials::trust(&options.cluster).map_err(NodeError::Trust)?,
         version: VERSION.to_owned(),
+        logins,
         ..options.cluster.clone()
     };
 
@@ -159,6 +184,16 @@ fn cluster_options(
             "--cluster.tls-config: peers with the same settings refuse this node's certificate"
         );
         warnings.insert(Code::ClusterCertificate);
+    }
+
+    let has_peers = !cluster.peers.is_empty() && !cluster.listen.is_empty();
+    if logins == Logins::Required && cluster.trust == Trust::Anyone && has_peers {
+        warn!(
+            code = Code::ClusterSecretMissing.as_str(),
+            hint = "give all nodes the same --cluster.secret-file",
+            "this node requires logins, but only the peers' addresses protect its cluster port"
+        );
+        warnings.insert(Code::ClusterSecretMissing);
     }
     Ok(cluster)
 }

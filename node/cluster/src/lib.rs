@@ -51,10 +51,13 @@ mod wire;
 mod writes;
 
 pub use base::clocks::Clocks;
-pub use base::error::{ClusterError, StoreError};
+pub use base::error::{ClusterError, LOGINS_REMEDY, StoreError};
 pub use base::hlc::hlc_ms;
-pub use base::options::{CertificateFiles, Certificates, OWN_FLAGS, Options, SyncMode, Trust};
+pub use base::options::{
+    CertificateFiles, Certificates, Logins, OWN_FLAGS, Options, SyncMode, Trust,
+};
 pub use base::record::{Draft, Kind, Record, Stamp, kind};
+pub use base::unreadable::UnreadableFiles;
 pub use core::forget::{ForgetError, ForgetResult};
 pub use lifecycle::cluster::Cluster;
 pub use lifecycle::health::{Connectivity, PeerLink};
@@ -64,7 +67,7 @@ pub use members::metrics::{ClusterFacts, PeerFacts};
 pub use members::owner::{Rank, RankPenalty};
 pub use members::view::{ClusterStatus, ConfigHash, Member, MemberState, Ready, View};
 pub use state::{Malformed, OpaqueTable, Table, Writer};
-pub use store::{StoreFacts, backup};
+pub use store::{StoreFacts, backup, create_private_directory};
 pub use writes::claim::{Busy, Claim, ClaimRequest, Grant, TurnChange};
 pub use writes::turn::{Release, Turns};
 pub use writes::wait::{DegradedReason, Durability, Outcome};

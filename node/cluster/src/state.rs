@@ -210,6 +210,14 @@ impl State {
         has_removed
     }
 
+    /// Whether the node holds no silence and knows of no notification. Alerts do not count,
+    /// because senders can post them to a node that has only just started.
+    pub(crate) fn is_empty(&self) -> bool {
+        let lasting = [kind::SILENCE, kind::LOG, kind::LEDGER];
+
+        self.roots().iter().all(|(kind, root)| *root == 0 || !lasting.contains(kind))
+    }
+
     /// Removes the loaded alerts that have expired, unless [`Table::kept_until`] prolongs them.
     pub(crate) fn expire_loaded_alerts(&self, now_ms: i64) {
         let Some(table) = self.table(kind::ALERT) else { return };

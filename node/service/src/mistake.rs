@@ -33,6 +33,8 @@ pub enum Code {
     SecretMasked,
     /// Peers with the same settings would refuse the node's certificate.
     ClusterCertificate,
+    /// A node with logins and peers has neither a cluster secret nor certificates.
+    ClusterSecretMissing,
     /// A flag names a receiver that cannot be used.
     FlagReceiver,
     /// Anything else.
@@ -59,6 +61,7 @@ impl Code {
             Self::ReceiverUnusable => "receiver_unusable",
             Self::SecretMasked => "secret_masked",
             Self::ClusterCertificate => "cluster_certificate",
+            Self::ClusterSecretMissing => "cluster_secret_missing",
             Self::FlagReceiver => "flag_receiver",
             Self::Other => "other",
         }

@@ -57,6 +57,11 @@ impl AccessFile {
         let _reported_as_hung =
             Job::shared(subject, files::DEADLINE, move || file.reload_if_changed()).run().await;
 
+        self.last_policy()
+    }
+
+    /// The policy in effect, without a look at the file.
+    pub(crate) fn last_policy(&self) -> Arc<AccessPolicy> {
         Arc::clone(&self.loaded.lock().policy)
     }
 

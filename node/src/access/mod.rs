@@ -1,6 +1,7 @@
 //! Who makes a request, with which rights, and the audit trail of changes. Knows no routes.
 
 mod actor;
+mod anonymous;
 mod audit;
 mod digest;
 mod file;
@@ -9,6 +10,7 @@ mod login;
 mod policy;
 
 pub use actor::Actor;
+pub(crate) use anonymous::{logins, would_open_restored_data};
 pub(crate) use audit::SilenceAudit;
 pub(crate) use digest::logins_digest;
 pub(crate) use file::AccessFile;

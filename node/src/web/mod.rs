@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use crate::access::{AccessFile, logins_digest};
+use crate::access::{AccessFile, logins, logins_digest};
 use crate::api::{self, ApiError, Endpoint, plain_response};
 use crate::app::{App, HttpRequest, Query, unescape};
 use crate::engine::Handle;
@@ -449,6 +449,7 @@ async fn publish_health(web: Web, gate: Option<Arc<Gate>>) {
         }
         let policy = web.guard.refresh(&web.app).await;
 
+        web.app.engine.cluster().set_logins(logins(gate.as_deref(), policy.as_deref()));
         web.app.health.set_logins_digest(logins_digest(gate.as_deref(), policy.as_deref()));
         web.app.health.publish();
         cadence::pause(crate::health::PUBLISH_EVERY).await;

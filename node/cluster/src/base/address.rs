@@ -7,6 +7,10 @@ use std::time::Duration;
 use tocsin_service::host;
 use tokio::time::timeout;
 
+/// The SHA-256 of a node's certificate. It identifies a process whatever its address, because a
+/// node without certificate files makes a key at each start.
+pub(crate) type CertificateDigest = [u8; 32];
+
 /// Host and port of `host:port`; the host may be empty.
 pub(crate) fn split(text: &str) -> Option<(&str, u16)> {
     let (host, port) = text.rsplit_once(':')?;

@@ -40,6 +40,21 @@ pub enum ClusterError {
         /// The name.
         name: String,
     },
+    /// Joining would show a protected cluster's state to everybody.
+    #[error("its peers require logins, but this node does not; {LOGINS_REMEDY}")]
+    LoginsRequired,
+}
+
+/// What to do about a node that must not start without logins.
+pub const LOGINS_REMEDY: &str = "give the node the --web.config.file and --web.access-file of the \
+    other nodes. To run without logins, write `basic_auth_users: {}` into the --web.config.file, or \
+    grant `anonymous` its roles in an access file";
+
+/// Why a running node cannot stay in the cluster.
+#[derive(Clone, Copy)]
+pub(crate) enum Exit {
+    NameInUse,
+    LoginsRequired,
 }
 
 /// Why the data directory cannot be used.

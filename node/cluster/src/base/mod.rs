@@ -10,3 +10,4 @@ pub(crate) mod lock;
 pub(crate) mod mono;
 pub(crate) mod options;
 pub(crate) mod record;
+pub(crate) mod unreadable;

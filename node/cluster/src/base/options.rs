@@ -9,6 +9,8 @@ use std::time::Duration;
 use clap::{ArgAction, Args, Command, FromArgMatches as _};
 use tocsin_service::duration::flag_duration as duration;
 
+use super::unreadable::UnreadableFiles;
+
 /// The default and the maximum of [`Options::queue_bytes`].
 pub(crate) const QUEUE_MAX_BYTES: usize = 64 << 20;
 
@@ -20,6 +22,18 @@ pub enum SyncMode {
     Group,
     /// After write: survives a crash of the process, not a power failure.
     Off,
+}
+
+/// What a node's web port asks of its clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Logins {
+    /// Everybody can read and silence, and no setting says so.
+    #[default]
+    NotConfigured,
+    /// The settings let everybody read and silence.
+    Waived,
+    /// An anonymous client cannot read, or cannot silence.
+    Required,
 }
 
 /// Whom a node trusts on its cluster port.
@@ -99,6 +113,12 @@ pub struct Options {
     /// What `tls_config` and `secret_file` held at the start.
     #[arg(skip)]
     pub trust: Trust,
+    /// The logins at the start; see [`crate::Cluster::set_logins`].
+    #[arg(skip)]
+    pub logins: Logins,
+    /// Collects the stored files that cannot be read.
+    #[arg(skip)]
+    pub unreadable: UnreadableFiles,
     /// Limit of the wait until all live peers have acknowledged a silence.
     #[arg(skip = Duration::from_secs(1))]
     pub silence_timeout: Duration,
@@ -185,7 +205,7 @@ impl Default for Options {
             Options::from_arg_matches(&matches.expect("no flag is required"))
                 .expect("defaults are good")
         });
-        UNSET.clone()
+        Self { unreadable: UnreadableFiles::default(), ..UNSET.clone() }
     }
 }
 

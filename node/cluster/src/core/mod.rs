@@ -377,7 +377,7 @@ impl Core {
     fn set_ingest_gap(&self, ingest_gap: IngestGap) {
         self.set_status(|status| status.ingest_gap = ingest_gap);
         if let Some(storage) = &self.options.storage {
-            ingest_gap.keep(storage);
+            ingest_gap.keep(storage, &self.options.unreadable);
         }
     }
 
@@ -398,7 +398,7 @@ impl Core {
         let mut ingest_gap = IngestGap::before(start_ms, until_ms);
         if let Some(storage) = self.options.storage.as_ref().filter(|_| cold) {
             ingest_gap = ingest_gap.after(self.stored_ingest_gap);
-            ingest_gap.keep(storage);
+            ingest_gap.keep(storage, &self.options.unreadable);
         }
         self.set_status(|status| {
             status.ready = true;

@@ -1,7 +1,7 @@
 //! What the connections of one node share.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -12,8 +12,10 @@ use tokio_util::sync::CancellationToken;
 use super::keyring::Keyring;
 use super::refusals::Refusals;
 use super::rounds::Rounds;
+use crate::base::error::Exit;
 use crate::base::lock::lock;
 use crate::base::mono;
+use crate::base::options::Logins;
 use crate::members::addresses::Addresses;
 use crate::wire::bridge::Bridge;
 use crate::wire::message::{ClaimAnswer, ForgetResponse, Message};
@@ -49,12 +51,23 @@ pub(crate) struct Net {
     pub(crate) runtime: OnceLock<tokio::runtime::Handle>,
     /// Since when peers refuse this node because its name is in use.
     pub(crate) name_in_use: Mutex<Option<Duration>>,
-    pub(crate) fatal: watch::Sender<bool>,
+    pub(crate) exit: watch::Sender<Option<Exit>>,
+    pub(crate) logins: Mutex<Logins>,
+    /// This node has been ready beside a live peer.
+    pub(crate) has_joined: AtomicBool,
+    /// A peer has refused this node, because the peer does not list this node's address.
+    pub(crate) is_unlisted: AtomicBool,
+    /// This node has refused a node whose address it does not list.
+    pub(crate) peer_refused: Notify,
     logged: Mutex<HashMap<&'static str, Duration>>,
 }
 
 impl Net {
-    pub(crate) fn new(network: Arc<dyn Network>, addresses: Arc<Addresses>) -> Self {
+    pub(crate) fn new(
+        network: Arc<dyn Network>,
+        addresses: Arc<Addresses>,
+        logins: Logins,
+    ) -> Self {
         Self {
             network,
             controls: Mutex::default(),
@@ -73,7 +86,11 @@ impl Net {
             keyring: Mutex::default(),
             runtime: OnceLock::new(),
             name_in_use: Mutex::default(),
-            fatal: watch::Sender::new(false),
+            exit: watch::Sender::new(None),
+            logins: Mutex::new(logins),
+            has_joined: AtomicBool::new(false),
+            is_unlisted: AtomicBool::new(false),
+            peer_refused: Notify::new(),
             logged: Mutex::default(),
         }
     }

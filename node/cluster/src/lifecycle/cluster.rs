@@ -12,10 +12,12 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, warn};
 
 use crate::base::clocks::Clocks;
-use crate::base::error::ClusterError;
+use crate::base::error::{ClusterError, Exit};
+use crate::base::lock::lock;
 use crate::base::mono;
-use crate::base::options::{Options, Trust};
+use crate::base::options::{Logins, Options, Trust};
 use crate::base::record::{Kind, Record};
+use crate::base::unreadable::UnreadableFiles;
 use crate::core::forget::{ForgetError, ForgetResult};
 use crate::core::{Core, Replica};
 use crate::members::credentials::Credentials;
@@ -239,14 +241,34 @@ impl Cluster {
         self.core.ready.send_replace(Ready::No("stopping".into()));
     }
 
-    /// Waits until this node cannot stay in the cluster: another live one has its name.
+    /// Waits until this node cannot stay in the cluster.
     pub async fn failed(&self) -> ClusterError {
-        let mut fatal = self.core.net.fatal.subscribe();
-        if fatal.wait_for(|fatal| *fatal).await.is_err() {
+        let mut exit = self.core.net.exit.subscribe();
+        let exit = exit.wait_for(Option::is_some).await.ok().and_then(|exit| *exit);
+
+        match exit {
+            Some(Exit::NameInUse) => ClusterError::NameInUse { name: self.name().to_owned() },
+            Some(Exit::LoginsRequired) => ClusterError::LoginsRequired,
             // The sender lives in the core, which this handle holds.
-            std::future::pending::<()>().await;
+            None => std::future::pending().await,
         }
-        ClusterError::NameInUse { name: self.core.identity.id.clone() }
+    }
+
+    /// Follows a change of the web port's settings.
+    pub fn set_logins(&self, logins: Logins) {
+        *lock(&self.core.net.logins) = logins;
+    }
+
+    /// Whether logins protect the web port, while only addresses protect the cluster port.
+    #[must_use]
+    pub fn lacks_secret(&self) -> bool {
+        self.core.options.trust == Trust::Anyone && *lock(&self.core.net.logins) == Logins::Required
+    }
+
+    /// The stored files that this run could not read.
+    #[must_use]
+    pub fn unreadable_files(&self) -> &UnreadableFiles {
+        &self.core.options.unreadable
     }
 
     /// Waits until peers have all records (at most 5 s), announces the end, writes the log, stops.
@@ -476,7 +498,7 @@ mod tests {
         let gone = tocsin_testkit::free_address();
         let core = &cluster.core;
         core.net.addresses.list("gone", &[gone], mono::now());
-        crate::mesh::ensure(core, gone, false);
+        crate::mesh::ensure(core, gone, None, false);
         let is_given_up = || core.net.addresses.listed_at(gone).is_none();
         tocsin_testkit::until("the address is given up", is_given_up).await;
     }

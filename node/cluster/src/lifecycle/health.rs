@@ -8,9 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
-use super::resolve::RESOLVE_EVERY;
 use crate::base::lock::lock;
 use crate::base::mono;
+use crate::members::addresses::RESOLVE_EVERY;
 use crate::members::member::ConnectionKind;
 use crate::members::view::MemberState;
 

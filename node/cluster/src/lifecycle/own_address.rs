@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use super::resolve::RESOLVE_EVERY;
 use crate::base::address;
 use crate::base::error::ClusterError;
 use crate::base::lock::lock;
 use crate::core::Core;
+use crate::members::addresses::RESOLVE_EVERY;
 
 const FLAG: &str = "--cluster.advertise-address";
 

@@ -1,6 +1,7 @@
 //! Decides when this node is ready.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tracing::{info, warn};
@@ -63,6 +64,8 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         return None;
     }
     let is_early = elapsed < ALONE_AFTER.min(settle);
+    // The peers' name servers may lag behind, and an empty node would page for silenced alerts.
+    let awaits_admission = core.net.is_unlisted.load(Ordering::Relaxed) && core.state.is_empty();
     let members = lock(&core.members);
     let live: Vec<_> =
         members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live).collect();
@@ -106,6 +109,9 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         return Some(format!(
             "waiting for the initial state sync with {id}, which is also starting"
         ));
+    }
+    if live.is_empty() && awaits_admission {
+        return Some("a peer does not admit this node; see the log".into());
     }
     if live.is_empty() && is_early && !unreached.is_empty() {
         return Some("no configured peer has responded yet".into());

@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tracing::warn;
 
 use super::listen::warn_of_trust;
 use crate::base::lock::lock;
 use crate::base::{address, mono};
 use crate::core::Core;
+use crate::members::addresses::RESOLVE_EVERY;
 use crate::mesh;
 
-/// Interval of name lookups.
-pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
-/// The same while a starting node waits for a name that has never resolved.
+/// Interval of lookups while a starting node waits for a name that has never resolved, and while
+/// this node refuses unlisted nodes.
 const RESOLVE_SOON: Duration = Duration::from_secs(1);
 /// Peers that start together get their names within this time.
 const STARTING_FOR: Duration = Duration::from_secs(60);
@@ -24,8 +25,14 @@ pub(super) async fn periodically(core: &Arc<Core>) {
     loop {
         let is_starting = !core.status().ready || mono::now() < core.started_at + STARTING_FOR;
         let is_awaited = is_starting && lock(&core.members).unresolved().is_some();
-        tokio::time::sleep(if is_awaited { RESOLVE_SOON } else { RESOLVE_EVERY }).await;
-        once(core).await;
+        let pause = if is_awaited { RESOLVE_SOON } else { RESOLVE_EVERY };
+        let was_refused = timeout(pause, core.net.peer_refused.notified()).await.is_ok();
+
+        once(core, was_refused).await;
+        if was_refused {
+            tokio::time::sleep(RESOLVE_SOON).await;
+        }
+
         if Duration::from_secs(3600) <= mono::now().saturating_sub(warned_at) {
             warned_at = mono::now();
             warn_of_trust(core);
@@ -33,7 +40,8 @@ pub(super) async fn periodically(core: &Arc<Core>) {
     }
 }
 
-pub(super) async fn once(core: &Arc<Core>) {
+/// With `retry_now`, the dialers of the found addresses do not wait for their next attempt.
+pub(super) async fn once(core: &Arc<Core>, retry_now: bool) {
     // All at once: a lookup that times out must not delay the others.
     let mut lookups = JoinSet::new();
     for peer in core.options.peers.clone() {
@@ -50,7 +58,7 @@ pub(super) async fn once(core: &Arc<Core>) {
                 });
 
                 for address in found {
-                    mesh::ensure(core, address, false);
+                    mesh::ensure(core, address, None, retry_now);
                 }
             }
             Err(error) => {

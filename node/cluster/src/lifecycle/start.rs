@@ -17,7 +17,7 @@ use crate::base::clocks::Clocks;
 use crate::base::error::{ClusterError, StoreError};
 use crate::base::hlc::hlc_ms;
 use crate::base::mono;
-use crate::base::options::Options;
+use crate::base::options::{Logins, Options};
 use crate::base::record::{Kind, Record, kind};
 use crate::core::Core;
 use crate::core::net::Net;
@@ -33,14 +33,14 @@ use crate::writes::wait::Deadlines;
 
 fn identify(
     dir: Option<&Path>,
-    name: &str,
+    options: &Options,
     now_ms: i64,
 ) -> Result<(Option<Lock>, Identity), StoreError> {
-    let name = (!name.is_empty()).then_some(name);
+    let name = Some(options.name.as_str()).filter(|name| !name.is_empty());
     let now_ms = u64::try_from(now_ms).unwrap_or(0);
     let Some(dir) = dir else { return Ok((None, Identity::unstored(name, now_ms))) };
     let lock = Lock::take(dir)?;
-    Ok((Some(lock), Identity::next(dir, name, now_ms)?))
+    Ok((Some(lock), Identity::next(dir, name, now_ms, &options.unreadable)?))
 }
 
 fn open_store(
@@ -103,7 +103,7 @@ impl Cluster {
         let has_network = !options.listen.is_empty();
         let now_ms = clocks.agreed.now().as_millisecond();
         let dir = options.storage.as_deref().map(|path| path.join("tocsin"));
-        let (lock, identity) = identify(dir.as_deref(), &options.name, now_ms)?;
+        let (lock, identity) = identify(dir.as_deref(), &options, now_ms)?;
         // The last tasks of a simulated process outlive its kill, and must not keep the lock.
         let lock = lock.filter(|_| disk.is_none());
         let me = Member { me: true, version: options.version.clone(), ..Member::new(&identity.id) };
@@ -124,9 +124,13 @@ impl Cluster {
         };
         let (unreachable, forget) = (options.unreachable_after(), options.reconnect_timeout);
         let mut members = Members::new(me, has_network, unreachable, forget);
-        members.stored = stored_peers::load(&options, &identity);
+        stored_peers::load(&options, &identity, &mut members);
+        members.my_status.requires_logins = options.logins == Logins::Required;
+        members.my_status.is_closed = members.my_status.requires_logins;
         let addresses = Arc::clone(&members.addresses);
-        let stored_ingest_gap = options.storage.as_deref().and_then(IngestGap::read);
+        let stored_ingest_gap =
+            options.storage.as_deref().and_then(|path| IngestGap::read(path, &options.unreadable));
+        let net = Net::new(network, addresses, options.logins);
         let stop = stop.child_token();
         let core = Arc::new_cyclic(|core: &Weak<Core>| {
             let core = core.clone();
@@ -157,7 +161,7 @@ impl Cluster {
                 status_changed: watch::Sender::new(0),
                 claims: Arc::new(Claims::new(node, Box::new(on_release))),
                 cadence: Cadence::of_process(),
-                net: Net::new(network, addresses),
+                net,
                 stop: stop.clone(),
             }
         });

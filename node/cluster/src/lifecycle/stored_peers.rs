@@ -14,20 +14,32 @@ use crate::members::member::Members;
 use crate::members::view::MemberState;
 use crate::store::{Identity, PEERS_FILE};
 
+/// Begins the line of a node that has left or is long gone. Such a node is admitted, but not awaited.
+const FORMER: &str = "former ";
+
 fn file(options: &Options) -> Option<PathBuf> {
     options.storage.as_deref().map(|path| path.join("tocsin").join(PEERS_FILE))
 }
 
-/// The members that the previous run stored, unless it ran under another name.
-pub(super) fn load(options: &Options, identity: &Identity) -> Vec<(String, SocketAddr)> {
-    let path = file(options).filter(|_| !identity.is_renamed);
-    let text = path.and_then(|path| crate::store::read_small(&path)).unwrap_or_default();
+/// Loads what the previous run stored, unless it ran under another name.
+pub(super) fn load(options: &Options, identity: &Identity, members: &mut Members) {
+    let Some(path) = file(options).filter(|_| !identity.is_renamed) else { return };
 
     let read = |line: &str| {
         let (address, id) = line.split_once(' ')?;
-        Some((id.to_owned(), address.parse().ok()?)).filter(|(id, _)| *id != identity.id)
+        Some((id.to_owned(), address.parse::<SocketAddr>().ok()?))
+            .filter(|(id, _)| *id != identity.id)
     };
-    text.lines().filter_map(read).collect()
+
+    for line in options.unreadable.read_small(&path).lines() {
+        let former = line.strip_prefix(FORMER);
+        let Some((id, address)) = read(former.unwrap_or(line)) else { continue };
+
+        members.known.note(&id, address);
+        if former.is_none() {
+            members.stored.push((id, address));
+        }
+    }
 }
 
 /// Keeps the file current. Members of the previous run stay until they connect or are forgotten.
@@ -50,8 +62,9 @@ pub(super) async fn keep(core: &Core) {
         {
             // Without the file the next start knows only configured peers.
             let subject = Subject::File(path.clone());
+            let unreadable = core.options.unreadable.clone();
             let replace = move || {
-                let _unwritable = crate::store::replace(&path, text.as_bytes());
+                let _unwritable = crate::store::replace(&path, &text, &unreadable);
                 text
             };
 
@@ -72,5 +85,9 @@ pub(super) async fn keep(core: &Core) {
 fn lines(members: &Members) -> String {
     let met = members.peers.iter().filter(|(_, peer)| peer.state != MemberState::Left);
     let met = met.map(|(id, peer)| format!("{} {id}\n", peer.address));
-    met.chain(members.stored.iter().map(|(id, address)| format!("{address} {id}\n"))).collect()
+    let line = |(id, address): &(String, SocketAddr)| format!("{address} {id}\n");
+    let awaited = Vec::from_iter(met.chain(members.stored.iter().map(line)));
+
+    let former = members.known.iter().map(line).filter(|line| !awaited.contains(line));
+    String::from_iter(former.map(|line| format!("{FORMER}{line}"))) + &awaited.concat()
 }

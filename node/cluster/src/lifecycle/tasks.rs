@@ -55,10 +55,10 @@ async fn join(
     let Some(listener) = listener else { return std::future::pending().await };
     let begun = mono::now();
     let accept = core.spawn(mesh::accept(Arc::clone(core), listener));
-    for (_, address) in &stored {
-        mesh::ensure(core, *address, false);
+    for (id, address) in &stored {
+        mesh::ensure(core, *address, Some(id), false);
     }
-    resolve::once(core).await;
+    resolve::once(core, false).await;
     let gossip = async {
         match core.net.bridge.get() {
             Some(bridge) => gossip::run(core, bridge).await,

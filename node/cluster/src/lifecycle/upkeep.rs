@@ -1,12 +1,14 @@
 //! Once a second: expires records, and updates the status that pings carry.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tracing::warn;
 
 use super::ready;
 use crate::base::lock::lock;
+use crate::base::options::Logins;
 use crate::core::{Core, Replica};
 use crate::members::view::MemberState;
 
@@ -28,6 +30,7 @@ pub(super) async fn run(core: &Core) {
 
         let healthy = core.store.facts().healthy;
         saw_fewer = update_status(core, healthy, saw_fewer);
+        update_logins(core);
         ready::follow_disk(core, healthy);
 
         // A cut link is confirmed only after the peer has had a whole period to count again.
@@ -59,6 +62,24 @@ fn update_status(core: &Core, healthy: bool, saw_fewer: bool) -> bool {
         }
     });
     sees_fewer
+}
+
+/// Updates what decides whether an empty node without logins may join.
+fn update_logins(core: &Core) {
+    let requires_logins = *lock(&core.net.logins) == Logins::Required;
+    let (is_joined, is_closed) = {
+        let members = lock(&core.members);
+        let live = || members.peers.values().filter(|peer| peer.state == MemberState::Live);
+        let is_closed = requires_logins && live().all(|peer| peer.status.requires_logins);
+
+        (members.my_status.ready && live().next().is_some(), is_closed)
+    };
+
+    core.net.has_joined.fetch_or(is_joined, Ordering::Relaxed);
+    core.set_status(|status| {
+        status.requires_logins = requires_logins;
+        status.is_closed = is_closed;
+    });
 }
 
 /// Of two clocks that differ either may be wrong.

@@ -10,13 +10,17 @@
 //! An address leaves the table when it is idle and no longer listed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::base::address::CertificateDigest;
 use crate::base::lock::lock;
+
+/// Interval of name lookups.
+pub(crate) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(crate) struct Addresses(Mutex<BTreeMap<SocketAddr, Entry>>);
@@ -33,6 +37,10 @@ struct Entry {
     listed_since: Duration,
     /// The node that last answered there.
     answered_by: Option<String>,
+    /// The member that has the address, as far as this node knows.
+    member: Option<String>,
+    /// The certificate that was last presented there.
+    certificate: Option<CertificateDigest>,
     /// Ends the dialer's pause.
     retry_now: Arc<Notify>,
 }
@@ -70,6 +78,16 @@ pub(crate) struct DialFailure {
     pub(crate) answered_by: Option<String>,
 }
 
+/// Which node may answer at an address. A pod's address can go to another installation.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Expected {
+    /// Empty if any node may answer.
+    pub(crate) id: String,
+    /// A name resolves to the address, so a node that lists no peers may have replaced the member.
+    /// Such a node would never dial this one.
+    pub(crate) accepts_seed: bool,
+}
+
 impl Addresses {
     /// Replaces the addresses of one value of `--cluster.peer`. Returns how many are new.
     pub(crate) fn list(&self, peer: &str, found: &[SocketAddr], now: Duration) -> u64 {
@@ -89,7 +107,9 @@ impl Addresses {
                 // The address may have gone to another pod since it was last listed.
                 entry.answered_by.take_if(|_| matches!(entry.state, DialState::Failing(_)));
             }
-            entry.listed_by.insert(peer.to_owned());
+            if entry.listed_by.insert(peer.to_owned()) {
+                entry.member = None;
+            }
             new += u64::from(entry.listed_at.replace(now).is_none());
         }
         new
@@ -106,15 +126,56 @@ impl Addresses {
         lock(&self.0).get(&address).is_some_and(|entry| entry.answered_by.is_some())
     }
 
+    pub(crate) fn expected_node(&self, address: SocketAddr, now: Duration) -> Expected {
+        let entries = lock(&self.0);
+        let is_literal = |peer: &String| peer.parse::<SocketAddr>().is_ok();
+        let entry = entries.get(&address).filter(|entry| !entry.listed_by.iter().any(is_literal));
+
+        entry.map_or_else(Expected::default, |entry| Expected {
+            id: entry.member.clone().unwrap_or_default(),
+            accepts_seed: !entry.listed_by.is_empty()
+                && entry.listed_at.is_some_and(|at| now < at + RESOLVE_EVERY * 2),
+        })
+    }
+
+    /// Whether `--cluster.peer` leads to another node on this host.
+    pub(crate) fn lists_host(&self, host: IpAddr) -> bool {
+        let is_there = |address: &SocketAddr| address.ip().to_canonical() == host;
+
+        lock(&self.0).iter().any(|(address, entry)| is_there(address) && entry.lists_other_node())
+    }
+
+    /// Whether `--cluster.peer` leads to any other node.
+    pub(crate) fn lists_other_node(&self) -> bool {
+        lock(&self.0).values().any(Entry::lists_other_node)
+    }
+
+    pub(crate) fn note_certificate(&self, address: SocketAddr, seen: Option<CertificateDigest>) {
+        self.change(address, |entry| entry.certificate = seen);
+    }
+
+    /// Whether the holder of the certificate has answered at an address that this node dials.
+    pub(crate) fn has_presented(&self, certificate: CertificateDigest) -> bool {
+        lock(&self.0).values().any(|entry| entry.certificate == Some(certificate))
+    }
+
     /// The dialer gives the address up.
     pub(crate) fn unlist(&self, address: SocketAddr) {
         self.change(address, |entry| entry.listed_at = None);
     }
 
     /// The address is needed. If the caller must start a dialer, returns what ends its pauses.
-    pub(crate) fn start(&self, address: SocketAddr, retry_now: bool) -> Option<Arc<Notify>> {
+    pub(crate) fn start(
+        &self,
+        address: SocketAddr,
+        member: Option<&str>,
+        retry_now: bool,
+    ) -> Option<Arc<Notify>> {
         self.change(address, |entry| {
             entry.leave(&Membership::Forgotten);
+            if let Some(member) = member {
+                entry.member = Some(member.to_owned());
+            }
 
             if entry.state == DialState::Idle {
                 entry.state = DialState::Connecting;
@@ -132,6 +193,7 @@ impl Addresses {
         self.change(address, |entry| {
             entry.leave(&Membership::Retired);
             entry.answered_by = Some(node.to_owned());
+            entry.member = Some(node.to_owned());
             entry.state = if is_own { DialState::Own } else { DialState::Reached };
         });
     }
@@ -206,6 +268,10 @@ impl Entry {
         !self.listed_by.is_empty() && self.membership != Membership::Retired
     }
 
+    fn lists_other_node(&self) -> bool {
+        !self.listed_by.is_empty() && self.state != DialState::Own
+    }
+
     fn is_needed(&self) -> bool {
         self.state != DialState::Idle || !self.listed_by.is_empty()
     }
@@ -231,14 +297,14 @@ mod tests {
         let address = SocketAddr::from(([192, 0, 2, 1], 9094));
 
         assert_eq!(table.list("b:9094", &[address], NOW), 1);
-        assert!(table.start(address, false).is_some());
+        assert!(table.start(address, None, false).is_some());
         (table, address)
     }
 
     #[test]
     fn address_has_one_dialer_and_leaves_no_entry() {
         let (table, address) = dialled();
-        assert!(table.start(address, true).is_none());
+        assert!(table.start(address, None, true).is_none());
         assert!(!table.is_attempted(address));
 
         table.fail(address, "refused".into());
@@ -250,19 +316,40 @@ mod tests {
     }
 
     #[test]
+    fn only_a_written_address_or_a_new_listing_lets_any_node_replace_a_member() {
+        let (table, address) = dialled();
+        let member = |accepts_seed| Expected { id: "b".into(), accepts_seed };
+        table.reach(address, "b", false);
+
+        table.list("b:9094", &[address], NOW);
+        assert_eq!(table.expected_node(address, NOW), member(true));
+        assert_eq!(table.expected_node(address, NOW + RESOLVE_EVERY * 2), member(false));
+
+        table.list("b:9094", &[], NOW);
+        assert_eq!(table.expected_node(address, NOW), member(false));
+
+        table.list("c:9094", &[address], NOW);
+        assert_eq!(table.expected_node(address, NOW).id, "");
+
+        table.list(&address.to_string(), &[address], NOW);
+        table.reach(address, "b", false);
+        assert_eq!(table.expected_node(address, NOW).id, "");
+    }
+
+    #[test]
     fn own_address_is_not_dialled_again() {
         let (table, address) = dialled();
         table.reach(address, "b", true);
         table.stop(address);
 
-        assert!(table.start(address, true).is_none());
+        assert!(table.start(address, None, true).is_none());
     }
 
     #[test]
     fn retired_address_is_expected_again_once_it_responds() {
         let (table, address) = dialled();
         assert!(table.forget(address, |_| true));
-        table.start(address, false);
+        table.start(address, None, false);
         table.fail(address, "refused".into());
         assert!(!table.take_forgotten(address));
         assert_eq!(table.failures()[&address].expected_at, None);
@@ -279,7 +366,7 @@ mod tests {
         assert!(table.take_forgotten(address));
 
         table.forget(address, |_| false);
-        table.start(address, false);
+        table.start(address, None, false);
         assert!(!table.take_forgotten(address));
     }
 }

@@ -21,7 +21,8 @@ impl Members {
     /// The member's addresses; empty if it is unknown.
     pub(crate) fn addresses_of(&self, name: &str, now: Duration) -> BTreeSet<String> {
         let met = self.called(name).map(|peer| peer.address.clone());
-        let stored = self.stored.iter().filter(|(id, at)| id == name || at.to_string() == name);
+        let stored = self.stored.iter().chain(self.known.iter());
+        let stored = stored.filter(|(id, at)| id == name || at.to_string() == name);
         let unnamed = self.missing(now).into_iter();
 
         met.chain(stored.map(|(_, address)| address.to_string()))
@@ -34,6 +35,7 @@ impl Members {
         self.peers.retain(|id, peer| id != name && peer.address != name);
         self.stored.retain(|(id, address)| id != name && address.to_string() != name);
         self.unresolved.remove(name);
+        self.known.forget(name);
 
         let mut unused = addresses.to_vec();
         unused.retain(|address| *address != self.me.address && self.called(address).count() == 0);

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use tocsin_service::host::{Job, Subject, files};
 
+use crate::base::unreadable::UnreadableFiles;
+
 /// Largest expected difference between the clocks of nodes, in milliseconds.
 const CLOCKS_DIFFER_MS: i64 = 60_000;
 
@@ -55,20 +57,21 @@ impl IngestGap {
     }
 
     /// The ingest gap that the previous run stored.
-    pub(crate) fn read(storage: &Path) -> Option<Self> {
-        let text = crate::store::read_small(&file(storage))?;
+    pub(crate) fn read(storage: &Path, unreadable: &UnreadableFiles) -> Option<Self> {
+        let text = unreadable.read_small(&file(storage));
         let (grace_until, first_start) = text.trim_end().split_once(' ')?;
         Some(Self::before(first_start.parse().ok()?, grace_until.parse().ok()?))
     }
 
     /// Stores it on another thread, since the disk may hang. Without the file the next start knows
     /// only its own ingest gap.
-    pub(crate) fn keep(self, storage: &Path) {
+    pub(crate) fn keep(self, storage: &Path, unreadable: &UnreadableFiles) {
         let text = format!("{} {}\n", self.grace_until_ms, self.first_start_ms);
         let path = file(storage);
         let subject = Subject::File(path.clone());
 
-        let replace = move || crate::store::replace(&path, text.as_bytes());
+        let unreadable = unreadable.clone();
+        let replace = move || crate::store::replace(&path, &text, &unreadable);
         Job::new(subject, files::WRITE_DEADLINE, replace).detach();
     }
 }
@@ -104,9 +107,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("tocsin")).unwrap();
         let ingest_gap = IngestGap::before(-3, 5);
-        ingest_gap.keep(folder.path());
+        let unreadable = UnreadableFiles::default();
+        ingest_gap.keep(folder.path(), &unreadable);
 
-        let is_stored = || IngestGap::read(folder.path()) == Some(ingest_gap);
+        let is_stored = || IngestGap::read(folder.path(), &unreadable) == Some(ingest_gap);
         tocsin_testkit::until("the gap is stored", is_stored).await;
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::addresses::Addresses;
 use super::credentials::CredentialDigests;
 use super::ingest_gap::IngestGap;
+use super::known::KnownNodes;
 use super::owner;
 use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
 
@@ -44,6 +45,9 @@ pub(crate) struct Status {
     pub(crate) ready_members: u64,
     /// See [`Member::has_cut_link`]. `None` from older releases, which do not rank by it.
     pub(crate) has_cut_link: Option<bool>,
+    pub(crate) requires_logins: bool,
+    /// The node and all of its live peers require logins.
+    pub(crate) is_closed: bool,
 }
 
 /// The connections between two nodes.
@@ -114,6 +118,7 @@ pub(crate) struct Members {
     pub(crate) peers: BTreeMap<String, Peer>,
     /// Members that the previous run stored and that have not connected since.
     pub(crate) stored: Vec<(String, SocketAddr)>,
+    pub(crate) known: KnownNodes,
     /// `None` without a cluster port.
     pub(crate) listening_since: Option<Duration>,
     pub(crate) addresses: Arc<Addresses>,
@@ -134,6 +139,7 @@ impl Members {
             forget_after: forget,
             peers: BTreeMap::new(),
             stored: Vec::new(),
+            known: KnownNodes::default(),
             listening_since: None,
             addresses: Arc::default(),
             unresolved: BTreeMap::new(),
@@ -182,6 +188,10 @@ impl Members {
         if stale {
             return None;
         }
+        if let Ok(address) = info.address.parse() {
+            self.known.note(&info.id, address);
+        }
+
         self.next_line += 1;
         let number = self.next_line;
         let peer = self.peers.entry(info.id.clone()).or_insert_with(|| Peer::new(info, now));

@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod credentials;
 pub(crate) mod forget;
 pub(crate) mod ingest_gap;
+mod known;
 pub(crate) mod member;
 pub(crate) mod metrics;
 mod missing;

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
+use super::admission::{self, Source};
 use super::{control, count_reject, data, dial, note_untrusted, report_refusal, stream};
 use crate::base::lock::lock;
 use crate::base::record::key_hash;
@@ -19,7 +20,7 @@ use crate::members::member::{self, ConnectionKind, Status};
 use crate::members::view::Ready;
 use crate::wire::frame::{FRAME_MAX, FrameReader, HELLO_MAX};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Reject, RejectCode};
-use crate::wire::network::{self, Io, Listener};
+use crate::wire::network::{self, Io, Listener, Secured};
 
 /// Handshakes that may be under way at once; more connections are closed.
 const PENDING_MAX: usize = 64;
@@ -118,7 +119,8 @@ struct Session {
 
 async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Option<Session>> {
     let secured = network::secure_incoming(core.net.tls()?.as_deref(), io).await;
-    let Some(io) = secured.inspect_err(|error| note_untrusted(core, from, error))? else {
+    let secured = secured.inspect_err(|error| note_untrusted(core, from, error))?;
+    let Some(Secured { io, certificate }) = secured else {
         reject(core, RejectCode::Unauthorised, &from.to_string());
         report_refusal(
             core,
@@ -133,7 +135,9 @@ async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Opt
         return Err(io::ErrorKind::InvalidData.into());
     };
     let peer = peer(&hello, from);
-    if let Some((code, text)) = objection(core, &hello, &peer) {
+    if let Some((code, text)) =
+        objection(core, &hello, &peer, &Source { address: from, certificate })
+    {
         reject(core, code, &hello.node_id);
         let answer = Message::Reject(Reject { code: code.into(), text });
         stream::write(&mut write, &answer).await?;
@@ -168,7 +172,12 @@ fn peer(hello: &Hello, from: SocketAddr) -> member::PeerInfo {
     }
 }
 
-fn objection(core: &Core, hello: &Hello, peer: &member::PeerInfo) -> Option<(RejectCode, String)> {
+fn objection(
+    core: &Arc<Core>,
+    hello: &Hello,
+    peer: &member::PeerInfo,
+    source: &Source,
+) -> Option<(RejectCode, String)> {
     if hello.label_hash != key_hash(core.options.label.as_bytes()) {
         let why = "the cluster label differs, or only one of the two nodes is a dry run; compare \
             --cluster.label and --notify.dry-run";
@@ -181,11 +190,17 @@ fn objection(core: &Core, hello: &Hello, peer: &member::PeerInfo) -> Option<(Rej
         );
         return Some((RejectCode::Protocol, text));
     }
+    if peer.id == core.identity.id && peer.incarnation == core.identity.generation {
+        return None;
+    }
+    if let Some((code, text)) = admission::objection(core, hello, peer, source) {
+        return Some((code, text.into()));
+    }
     if peer.id == core.identity.id {
-        let same = peer.incarnation == core.identity.generation;
-        return (!same).then(|| {
-            (RejectCode::NameInUse, "both nodes have the same --cluster.peer-name".into())
-        });
+        return Some((
+            RejectCode::NameInUse,
+            "both nodes have the same --cluster.peer-name".into(),
+        ));
     }
     let conflict = core.with_members(|members, now| members.conflicts(peer, now));
     conflict.then(|| {
@@ -215,7 +230,7 @@ impl Session {
         let Some(number) = number else { return };
         if let Ok(address) = peer.address.parse() {
             let is_dialled = lock(&core.members).is_open(&peer.id, ConnectionKind::ControlOut);
-            dial::ensure(&core, address, !is_dialled);
+            dial::ensure(&core, address, Some(&peer.id), !is_dialled);
         }
         let (tx, rx) = mpsc::channel(32);
         let writer = core.spawn(stream::write_all(Arc::clone(&core), opened.writer, rx));

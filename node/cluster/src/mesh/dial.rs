@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
@@ -11,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
 use super::stream::{self, Opened};
-use super::{control, count_reject, data, note_untrusted};
+use super::{admission, control, count_reject, data, note_untrusted};
+use crate::base::error::Exit;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::{Core, TICK};
@@ -19,7 +21,7 @@ use crate::members::member::{self, ConnectionKind, Status};
 use crate::members::view::MemberState;
 use crate::wire::frame::{FRAME_MAX, FrameReader, HELLO_MAX};
 use crate::wire::message::{Message, Reject, RejectCode};
-use crate::wire::network::{self, Io};
+use crate::wire::network::{self, Io, Secured};
 
 /// Timeout of a TCP connect, shorter than the kernel's.
 const CONNECT_TIME: Duration = Duration::from_millis(1_500);
@@ -46,14 +48,28 @@ enum DialError {
     Timeout,
     #[error("the peer rejected the connection: {}", .0.text)]
     Rejected(Reject),
+    #[error("the peer requires logins, but this node does not")]
+    NoLogins,
 }
 
-/// Keeps `address` connected from now on, unless it is this node's own. `retry_now`: does not wait for the next try.
-pub(crate) fn ensure(core: &Arc<Core>, address: SocketAddr, retry_now: bool) {
+impl DialError {
+    /// Whether the member that had the address is certainly not there.
+    fn shows_absence(&self) -> bool {
+        match self {
+            Self::Refused => true,
+            Self::Rejected(reject) => reject.code() == RejectCode::OtherNode,
+            _ => false,
+        }
+    }
+}
+
+/// Keeps `address` connected from now on, unless it is this node's own. `member` is the node
+/// that is known to have the address. With `retry_now`, a pause between two attempts ends.
+pub(crate) fn ensure(core: &Arc<Core>, address: SocketAddr, member: Option<&str>, retry_now: bool) {
     if core.net.closing.is_cancelled() {
         return;
     }
-    let Some(dialer) = core.net.addresses.start(address, retry_now) else { return };
+    let Some(dialer) = core.net.addresses.start(address, member, retry_now) else { return };
 
     let (core, spawner) = (Arc::clone(core), core);
     spawner.spawn(async move {
@@ -106,7 +122,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
                     core.counts.reconnections_failed.inc();
                 }
                 failures += 1;
-                refusals = if matches!(error, DialError::Refused) { refusals + 1 } else { 0 };
+                refusals = if error.shows_absence() { refusals + 1 } else { 0 };
                 if refusals >= 2 {
                     refused(core, address, known.as_ref());
                 }
@@ -199,6 +215,10 @@ fn refused(core: &Core, address: SocketAddr, known: Option<&String>) {
 
 fn rejected(core: &Core, address: SocketAddr, reject: &Reject) {
     count_reject(core, reject.code());
+    if reject.code() == RejectCode::Unlisted {
+        core.net.is_unlisted.store(true, Ordering::Relaxed);
+    }
+
     if reject.code() != RejectCode::NameInUse {
         if core.net.may_log("rejected") {
             warn!(%address, reason = reject.text, "a peer rejected this node's connection");
@@ -214,7 +234,7 @@ fn rejected(core: &Core, address: SocketAddr, reject: &Reject) {
                 "another live node has this node's name; give each node its own --cluster.peer-name"
             );
         }
-        core.net.fatal.send_replace(true);
+        core.net.exit.send_replace(Some(Exit::NameInUse));
     }
 }
 
@@ -239,17 +259,30 @@ async fn handshake(
     data: bool,
 ) -> Result<Opened, DialError> {
     let secured = network::secure_outgoing(core.net.tls()?.as_deref(), io, address).await;
-    let io = secured.inspect_err(|error| note_untrusted(core, address, error))?;
+    let Secured { io, certificate } =
+        secured.inspect_err(|error| note_untrusted(core, address, error))?;
     let (read, mut writer) = tokio::io::split(io);
     let mut reader = FrameReader::new(read, HELLO_MAX);
-    stream::write(&mut writer, &Message::Hello(stream::hello(core, data))).await?;
+    stream::write(&mut writer, &Message::Hello(stream::hello(core, address, data))).await?;
     // In TLS 1.3 the dialling side learns only now that its certificate is refused.
     let answer = stream::read(&mut reader).await.map_err(network::explained);
     let welcome = match answer.inspect_err(|error| note_untrusted(core, address, error))?.0 {
         Message::Welcome(welcome) => welcome,
-        Message::Reject(reject) => return Err(DialError::Rejected(reject)),
+        Message::Reject(reject) => {
+            // Two nodes behind NAT refuse each other until one knows the other's certificate.
+            if reject.code() == RejectCode::Unlisted {
+                core.net.addresses.note_certificate(address, certificate);
+            }
+            return Err(DialError::Rejected(reject));
+        }
         _ => return Err(io::Error::from(io::ErrorKind::InvalidData).into()),
     };
+
+    if admission::exits_before(core, welcome.status.as_ref()) {
+        return Err(DialError::NoLogins);
+    }
+    core.net.addresses.note_certificate(address, certificate);
+
     reader.max = FRAME_MAX;
     let peer = member::PeerInfo {
         id: welcome.node_id,

@@ -98,7 +98,7 @@ async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &Chit
         for id in running.await {
             let is_known = lock(&core.members).peers.contains_key(&*id.node_id);
             if !is_known && *id.node_id != core.identity.id {
-                mesh::ensure(core, id.gossip_advertise_addr, false);
+                mesh::ensure(core, id.gossip_advertise_addr, Some(&id.node_id), false);
             }
         }
 

@@ -1,6 +1,7 @@
 //! Connections between nodes: in each direction one for control and one for data, each dialled by the sending side.
 
 mod accept;
+mod admission;
 mod control;
 mod data;
 mod dial;

@@ -1,6 +1,7 @@
 //! Messages on a connection: handshake, reading, and the task that writes.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -9,8 +10,10 @@ use tokio::sync::mpsc;
 use tracing::error;
 
 use crate::base::lock::lock;
+use crate::base::mono;
 use crate::base::record::key_hash;
 use crate::core::Core;
+use crate::members::addresses::Expected;
 use crate::members::member;
 use crate::wire::frame::{self, FRAME_MAX, FrameReader, SMALL_FRAME_MAX};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Welcome, WireStatus};
@@ -44,15 +47,19 @@ pub(crate) struct Opened {
 }
 
 /// The first message on an outgoing connection.
-pub(crate) fn hello(core: &Core, data: bool) -> Hello {
+pub(crate) fn hello(core: &Core, address: SocketAddr, data: bool) -> Hello {
+    let Expected { id, accepts_seed } = core.net.addresses.expected_node(address, mono::now());
+
     Hello {
+        expected_id: id,
+        accepts_seed,
         proto_min: PROTO_MIN,
         proto_max: PROTO_MAX,
         label_hash: key_hash(core.options.label.as_bytes()),
         node_id: core.identity.id.clone(),
         incarnation: core.identity.generation,
         data,
-        address: address(core),
+        address: own_address(core),
         version: core.options.version.clone(),
         wall_ms: core.machine_ms(),
         status: Some(WireStatus::from(&core.status())),
@@ -67,14 +74,14 @@ pub(crate) fn welcome(core: &Core, proto_max: u32) -> Welcome {
         node_id: core.identity.id.clone(),
         incarnation: core.identity.generation,
         wall_ms: core.machine_ms(),
-        address: address(core),
+        address: own_address(core),
         version: core.options.version.clone(),
         status: Some(WireStatus::from(&core.status())),
         frame_max: FRAME_MAX as u64,
     }
 }
 
-fn address(core: &Core) -> String {
+fn own_address(core: &Core) -> String {
     lock(&core.members).me.address.clone()
 }
 

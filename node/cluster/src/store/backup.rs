@@ -35,6 +35,12 @@ pub fn take_restore_mark(storage: &Path) -> bool {
     std::fs::remove_file(restore_mark(storage)).is_ok()
 }
 
+/// The file by which a restore tells the next start that the backup's node required logins.
+#[must_use]
+pub fn logins_mark(storage: &Path) -> PathBuf {
+    directory(storage).join("needs-logins")
+}
+
 /// Whether `name` is that of a snapshot or a log segment.
 #[must_use]
 pub fn is_record_file(name: &str) -> bool {
@@ -104,15 +110,13 @@ fn open_current(dir: &Path) -> io::Result<Vec<RecordFile>> {
     Err(io::Error::other("the storage files kept changing during the backup; try again"))
 }
 
-/// The newest snapshot and the segments that follow it.
+/// All files that a start would read, the segments last.
 fn current_paths(dir: &Path) -> io::Result<Vec<PathBuf>> {
     // Segments first: they are deleted only after the snapshot that replaces them exists.
-    let mut segments = dir::numbers(dir, "wal-")?;
-    let snapshot = dir::numbers(dir, "snap-")?.pop();
-    segments.retain(|number| Some(*number) >= snapshot);
+    let segments = dir::numbers(dir, "wal-")?.into_iter().map(|number| dir::wal_path(dir, number));
+    let snapshots = dir::numbers(dir, "snap-")?.into_iter();
 
-    let segments = segments.into_iter().map(|number| dir::wal_path(dir, number));
-    Ok(snapshot.map(|number| dir::snap_path(dir, number)).into_iter().chain(segments).collect())
+    Ok(snapshots.map(|number| dir::snap_path(dir, number)).chain(segments).collect())
 }
 
 /// Counts the distinct records in files, including expired ones that compaction has not removed.
@@ -171,6 +175,7 @@ mod tests {
 
     use super::*;
     use crate::base::record::{Record, Stamp};
+    use crate::store::UnreadableFiles;
     use crate::store::snapshot::delete_covered;
 
     /// A segment with one alert, followed by `tail`.
@@ -197,7 +202,7 @@ mod tests {
         write_segment(&dir, 2, b"torn");
 
         let files = open(storage.path()).unwrap();
-        delete_covered(&dir, 3);
+        delete_covered(&dir, 3, &UnreadableFiles::default());
 
         let mut counts = RecordCounts::default();
         for RecordFile { name, mut file, bytes, .. } in files {
@@ -221,7 +226,8 @@ mod tests {
             std::fs::write(&path, bytes).unwrap();
             assert!(open(storage.path()).is_err(), "byte {at}");
 
-            let found = crate::store::load::load(&dir, &mut drop).unwrap();
+            let found =
+                crate::store::load::load(&dir, &UnreadableFiles::default(), &mut drop).unwrap();
             assert_eq!(found.loaded.corrupt_files, 1, "byte {at}");
         }
     }

@@ -1,19 +1,26 @@
 //! The data directory: its lock, this node's id and generation, names of files.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FlockOperation;
 use tracing::warn;
 
-use tocsin_service::optional;
-
+use super::UnreadableFiles;
 use super::snapshot::release_spare;
 use crate::base::error::StoreError;
 
 /// The members' addresses, which belong to the stored identity.
 pub(crate) const PEERS_FILE: &str = "peers";
+
+/// Creates what is missing of a path. Other users get no access, because alerts can be sensitive.
+/// # Errors
+/// A directory cannot be created.
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o750).create(path)
+}
 
 /// Holds the directory against a second process until dropped.
 #[derive(Debug)]
@@ -27,7 +34,7 @@ impl Lock {
     /// # Errors
     /// [`StoreError::Locked`] when another process has it.
     pub(crate) fn take(dir: &Path) -> Result<Self, StoreError> {
-        fs::create_dir_all(dir).map_err(StoreError::io(dir))?;
+        create_private_directory(dir).map_err(StoreError::io(dir))?;
         let path = dir.join("lock");
         let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
         let file = match opened {
@@ -36,6 +43,10 @@ impl Lock {
                 Ok(file) => file,
                 Err(_) => return Ok(Self { _file: None }),
             },
+            // After a run by root, the file is root's. Nodes then lock the directory instead.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                File::open(&path).or_else(|_| File::open(dir)).map_err(StoreError::io(&path))?
+            }
             opened => opened.map_err(StoreError::io(&path))?,
         };
         match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -56,23 +67,19 @@ pub(crate) struct Identity {
     pub(crate) is_renamed: bool,
 }
 
-/// Reads a file without which a node can start, and logs why it is unusable.
-pub(crate) fn read_small(path: &Path) -> Option<String> {
-    optional::read(path)
-        .map_err(|error| {
-            warn!(error, "cannot read an optional file in the data directory; starting without it");
-        })
-        .ok()?
-}
-
 impl Identity {
     /// Reads the stored identity, raises its generation to at least `now_ms` and stores it. `name` replaces the stored id.
-    /// On a disk that is full or read-only it is used unstored.
+    /// If the disk is full or read-only, or the file is unreadable, the identity is used unstored.
     /// # Errors
     /// When the file cannot be written for another reason.
-    pub(crate) fn next(dir: &Path, name: Option<&str>, now_ms: u64) -> Result<Self, StoreError> {
+    pub(crate) fn next(
+        dir: &Path,
+        name: Option<&str>,
+        now_ms: u64,
+        unreadable: &UnreadableFiles,
+    ) -> Result<Self, StoreError> {
         let path = dir.join("node");
-        let stored = read_small(&path).unwrap_or_default();
+        let stored = unreadable.read_small(&path);
         let mut lines = stored.lines();
         let id = lines.next().filter(|id| !id.is_empty());
         let generation: u64 = lines.next().and_then(|line| line.parse().ok()).unwrap_or(0);
@@ -91,12 +98,12 @@ impl Identity {
         }
 
         let text = format!("{}\n{}\n", identity.id, identity.generation);
-        let stored = replace(&path, text.as_bytes()).or_else(|error| {
+        let stored = replace(&path, &text, unreadable).or_else(|error| {
             if !cannot_grow(&error) {
                 return Err(error);
             }
             release_spare(dir);
-            replace(&path, text.as_bytes())
+            replace(&path, &text, unreadable)
         });
         match stored {
             Err(error) if cannot_grow(&error) => {
@@ -138,11 +145,15 @@ pub(super) fn cannot_grow(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
 }
 
-/// Replaces a small file atomically.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Replaces a small file atomically, unless this run could not read the file.
+pub(crate) fn replace(path: &Path, text: &str, unreadable: &UnreadableFiles) -> io::Result<()> {
+    if unreadable.contains(path) {
+        return Ok(());
+    }
+
     let tmp = path.with_extension("tmp");
     let mut file = File::create(&tmp)?;
-    file.write_all(bytes)?;
+    file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&tmp, path)?;
     sync_dir(path.parent().unwrap_or(Path::new(".")))
@@ -189,24 +200,28 @@ pub(crate) fn set_aside(path: &Path) {
 mod tests {
     use super::*;
 
+    fn next(dir: &Path, name: Option<&str>, now_ms: u64) -> Identity {
+        Identity::next(dir, name, now_ms, &UnreadableFiles::default()).unwrap()
+    }
+
     #[test]
     fn identity_keeps_its_id_and_raises_its_generation() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Identity::next(dir.path(), None, 1_000).unwrap();
+        let first = next(dir.path(), None, 1_000);
         assert_eq!(first.id.len(), 26);
-        let second = Identity::next(dir.path(), None, 1_000).unwrap();
+        let second = next(dir.path(), None, 1_000);
         assert_eq!((second.id, second.generation), (first.id, 1_001));
-        assert_eq!(Identity::next(dir.path(), Some("a"), 2_000).unwrap().id, "a");
+        assert_eq!(next(dir.path(), Some("a"), 2_000).id, "a");
     }
 
     #[test]
     fn disk_full_read_only_or_corrupt_state_the_identity_is_used_unstored() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Identity::next(dir.path(), None, 1_000).unwrap();
+        let first = next(dir.path(), None, 1_000);
         // Every write there fails for lack of space.
         std::os::unix::fs::symlink("/dev/full", dir.path().join("node.tmp")).unwrap();
         fs::write(dir.path().join("reserve"), "").unwrap();
-        let second = Identity::next(dir.path(), None, 1_000).unwrap();
+        let second = next(dir.path(), None, 1_000);
         assert_eq!((second.id, second.generation), (first.id, 1_001));
         assert!(!dir.path().join("reserve").exists());
     }

@@ -1,6 +1,8 @@
-//! Reads the directory at start: the newest snapshots, then the segments. A damaged file never stops the start.
+//! Reads the directory at start: the snapshots, then the segments. Neither a damaged file nor an
+//! unreadable one stops the start.
 
 use std::fs::{self, File, OpenOptions};
+use std::io;
 use std::path::Path;
 
 use tracing::warn;
@@ -8,7 +10,7 @@ use tracing::warn;
 use super::segment::{self, End};
 use super::short::ShortReader;
 use super::sizes::Sizes;
-use super::{Loaded, dir};
+use super::{Loaded, UnreadableFiles, dir};
 use crate::base::error::StoreError;
 use crate::base::record::{self, Record};
 
@@ -21,67 +23,75 @@ pub(crate) struct Found {
     pub(super) sizes: Sizes,
 }
 
-/// Passes every readable record to `visit`, in any order.
+/// Passes every readable record to `visit`, in any order. Files before the newest snapshot are
+/// read too, because the run that wrote the snapshot may have been unable to read them.
 /// # Errors
 /// When the directory itself cannot be read.
-pub(crate) fn load(dir: &Path, visit: &mut dyn FnMut(Record)) -> Result<Found, StoreError> {
+pub(crate) fn load(
+    dir: &Path,
+    unreadable: &UnreadableFiles,
+    visit: &mut dyn FnMut(Record),
+) -> Result<Found, StoreError> {
     let mut found = Found::default();
     let snaps = dir::numbers(dir, "snap-").map_err(StoreError::io(dir))?;
     let wals = dir::numbers(dir, "wal-").map_err(StoreError::io(dir))?;
-    let mut whole = None;
-    for number in snaps.iter().rev().copied() {
-        if load_snapshot(&dir::snap_path(dir, number), &mut found, visit) {
-            whole = Some(number);
-            break;
+
+    for number in snaps.iter().rev() {
+        let path = dir::snap_path(dir, *number);
+        if let Err(error) = load_snapshot(&path, &mut found, visit) {
+            unreadable.note(&path, &error);
         }
     }
-    let oldest = whole.unwrap_or(0);
-    for number in wals.iter().copied().filter(|number| oldest <= *number) {
-        let last = wals.last() == Some(&number);
-        load_segment(&dir::wal_path(dir, number), last, &mut found, visit);
+
+    for number in &wals {
+        let path = dir::wal_path(dir, *number);
+        if let Err(error) = load_segment(&path, wals.last() == Some(number), &mut found, visit) {
+            unreadable.note(&path, &error);
+        }
     }
-    let newest = snaps.last().max(wals.last()).copied().unwrap_or(0);
-    found.next = newest + 1;
+
+    found.next = snaps.last().max(wals.last()).copied().unwrap_or(0) + 1;
     Ok(found)
 }
 
-/// Reads a snapshot as far as possible; returns whether it was whole.
-fn load_snapshot(path: &Path, found: &mut Found, visit: &mut dyn FnMut(Record)) -> bool {
+/// Reads a snapshot as far as it is intact.
+fn load_snapshot(path: &Path, found: &mut Found, visit: &mut dyn FnMut(Record)) -> io::Result<()> {
     let (mut seen, mut footer) = (0, None);
-    let end = File::open(path).and_then(|file| {
-        segment::read(file, |bytes| {
-            let Ok((records, count)) = record::decode(bytes) else { return false };
-            seen += records.len() as u64;
-            footer = footer.or(count);
-            records.into_iter().for_each(&mut *visit);
-            true
-        })
-    });
-    let whole = matches!(end, Ok(End::Clean)) && footer == Some(seen);
-    if !whole {
+    let end = segment::read(File::open(path)?, |bytes| {
+        let Ok((records, count)) = record::decode(bytes) else { return false };
+        seen += records.len() as u64;
+        footer = footer.or(count);
+        records.into_iter().for_each(&mut *visit);
+        true
+    })?;
+
+    if end != End::Clean || footer != Some(seen) {
         found.loaded.corrupt_files += 1;
-        let error = end.err().map(|error| error.to_string());
         warn!(
             file = %path.display(),
-            error,
             "storage snapshot is damaged; renaming the file and starting with the readable data"
         );
         dir::set_aside(path);
     }
-    whole
+    Ok(())
 }
 
-fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMut(Record)) {
-    let (mut length, mut short) = (0, ShortReader::default());
-    let end = File::open(path).and_then(|file| {
-        length = file.metadata()?.len();
-        segment::read(file, |bytes| {
-            let Ok((records, _)) = record::decode(bytes.clone()) else { return false };
-            records.into_iter().for_each(&mut *visit);
-            short.collect(bytes)
-        })
-    });
-    if !load_short(path, short, visit) {
+fn load_segment(
+    path: &Path,
+    last: bool,
+    found: &mut Found,
+    visit: &mut dyn FnMut(Record),
+) -> io::Result<()> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let mut short = ShortReader::default();
+    let end = segment::read(&file, |bytes| {
+        let Ok((records, _)) = record::decode(bytes.clone()) else { return false };
+        records.into_iter().for_each(&mut *visit);
+        short.collect(bytes)
+    })?;
+
+    if !load_short(path, short, visit)? {
         found.loaded.corrupt_files += 1;
         warn!(
             file = %path.display(),
@@ -90,20 +100,20 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
     }
 
     // Every start creates a segment, also a start that crashes before its first write.
-    let is_empty = matches!(end, Ok(End::Clean)) && length <= segment::MAGIC.len() as u64;
+    let is_empty = end == End::Clean && length <= segment::MAGIC.len() as u64;
     if is_empty && fs::remove_file(path).is_ok() {
-        return;
+        return Ok(());
     }
 
     found.sizes.log_bytes += length;
     found.sizes.segments += 1;
     match end {
-        Ok(End::Clean) => {}
-        Ok(End::Broken { valid }) if last && !is_damaged(path, valid) => {
+        End::Clean => {}
+        End::Broken { valid } if last && !segment::is_damaged(&file, valid)? => {
             found.loaded.torn_bytes += length.saturating_sub(valid);
             cut(path, valid);
         }
-        Ok(End::Broken { valid }) => {
+        End::Broken { valid } => {
             found.loaded.corrupt_files += 1;
             warn!(
                 file = %path.display(),
@@ -112,38 +122,33 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
             );
             keep_damaged(path, valid);
         }
-        end @ (Ok(End::Foreign) | Err(_)) => {
+        End::Foreign => {
             found.loaded.corrupt_files += 1;
-            let error = end.err().map(|error| error.to_string());
             warn!(
                 file = %path.display(),
-                error,
-                "cannot read a write-ahead log segment; renaming the file and starting with the \
-                 readable data"
+                "write-ahead log segment is damaged; renaming the file and starting without it"
             );
             dir::set_aside(path);
         }
     }
-}
-
-fn is_damaged(path: &Path, valid: u64) -> bool {
-    File::open(path).and_then(|file| segment::is_damaged(&file, valid)).unwrap_or(true)
+    Ok(())
 }
 
 /// Reads the segment again for the bases of its short records; returns whether all were found.
-fn load_short(path: &Path, mut short: ShortReader, visit: &mut dyn FnMut(Record)) -> bool {
-    if short.is_empty() {
-        return true;
-    }
-    // The first pass has found how the file ends.
-    let _ = File::open(path).and_then(|file| {
-        segment::read(file, |bytes| {
+fn load_short(
+    path: &Path,
+    mut short: ShortReader,
+    visit: &mut dyn FnMut(Record),
+) -> io::Result<bool> {
+    if !short.is_empty() {
+        // The first pass has found how the file ends.
+        segment::read(File::open(path)?, |bytes| {
             let Ok((records, _)) = record::decode(bytes) else { return false };
             records.into_iter().filter_map(|base| short.renewed(base)).for_each(&mut *visit);
             !short.is_empty()
-        })
-    });
-    short.is_empty()
+        })?;
+    }
+    Ok(short.is_empty())
 }
 
 /// Copies the damaged file for inspection and cuts it after its last good entry.

@@ -18,7 +18,7 @@ use super::segment::{self, MAGIC};
 use super::short::ShortWriter;
 use super::sizes::{SEGMENT_BYTES, Sizes};
 use super::snapshot::{Snapshot, delete_covered, keep_spare, release_spare, snapshot};
-use super::{Notice, Source, Stage, Store, StoreCounts, StoreFacts, dir};
+use super::{Notice, Source, Stage, Store, StoreCounts, StoreFacts, UnreadableFiles, dir};
 use crate::base::change::Change;
 use crate::base::error::StoreError;
 use crate::base::lock::lock;
@@ -59,6 +59,7 @@ struct Shared {
     facts: Mutex<StoreFacts>,
     counts: StoreCounts,
     activity: DiskActivity,
+    unreadable: UnreadableFiles,
 }
 
 #[derive(Default)]
@@ -93,7 +94,7 @@ impl Log {
         // Left by a crash during a snapshot.
         let _ = fs::remove_file(dir.join("snapshot.tmp"));
         let mut state_bytes = 0;
-        let mut found = load::load(dir, &mut |record| {
+        let mut found = load::load(dir, &options.unreadable, &mut |record| {
             let size = record.size() as u64;
             state_bytes += if visit(record) { size } else { 0 };
         })?;
@@ -126,6 +127,7 @@ impl Log {
             facts: Mutex::new(facts),
             counts,
             activity: DiskActivity::default(),
+            unreadable: options.unreadable.clone(),
         });
         let writer = LogWriter::new(Arc::clone(&shared), source, segment, found);
         let thread = std::thread::Builder::new()
@@ -207,7 +209,7 @@ struct Segment {
 impl Segment {
     fn create(dir: &Path, number: u64) -> io::Result<Self> {
         // The directory may have been removed: all records are in memory and go into a new one.
-        fs::create_dir_all(dir)?;
+        dir::create_private_directory(dir)?;
         let path = dir::wal_path(dir, number);
         let mut file = OpenOptions::new().create_new(true).write(true).open(&path)?;
         let begun = file.write_all(MAGIC).and_then(|()| file.sync_data());
@@ -580,7 +582,7 @@ impl LogWriter {
         self.snapshotting = false;
         match result {
             Ok(snapshot) => {
-                delete_covered(&self.shared.dir, snapshot.number);
+                delete_covered(&self.shared.dir, snapshot.number, &self.shared.unreadable);
                 let log_bytes = self.segment.as_ref().map_or(0, |segment| segment.length);
                 self.sizes = Sizes { state_bytes: snapshot.bytes, log_bytes, segments: 1 };
                 keep_spare(&self.shared.dir);
@@ -670,7 +672,9 @@ mod tests {
 
     fn loaded(dir: &Path) -> (Vec<Record>, Loaded) {
         let mut records = Vec::new();
-        let found = load::load(dir, &mut |record| records.push(record)).unwrap();
+        let found =
+            load::load(dir, &UnreadableFiles::default(), &mut |record| records.push(record))
+                .unwrap();
         (records, found.loaded)
     }
 
@@ -928,7 +932,7 @@ mod tests {
     fn disk_full_read_only_or_corrupt_state_a_start_without_a_segment_is_made_up_for() {
         let (dir, _, _) = written(3);
         let source: Source = Arc::new(|visit| (0..3).for_each(|n| visit(record(n))));
-        let found = load::load(dir.path(), &mut |_| {}).unwrap();
+        let found = load::load(dir.path(), &UnreadableFiles::default(), &mut |_| {}).unwrap();
         let full = Err(io::ErrorKind::StorageFull.into());
         let log =
             Log::start(dir.path(), &Options::default(), &found, full, source, counts()).unwrap();
@@ -942,9 +946,10 @@ mod tests {
     #[test]
     fn an_idle_writer_waits_for_the_next_append() {
         let dir = tempfile::tempdir().unwrap();
-        let found = load::load(dir.path(), &mut |_| {}).unwrap();
+        let found = load::load(dir.path(), &UnreadableFiles::default(), &mut |_| {}).unwrap();
         let shared = Arc::new(Shared {
             activity: DiskActivity::default(),
+            unreadable: UnreadableFiles::default(),
             dir: dir.path().to_owned(),
             sync: SyncMode::Group,
             queue_bytes: QUEUE_MAX_BYTES,

@@ -16,8 +16,9 @@ use tocsin_service::metrics::{Counter, Histogram, Registry};
 
 use crate::base::change::Change;
 use crate::base::record::Record;
+use crate::base::unreadable::UnreadableFiles;
 
-pub(crate) use dir::read_small;
+pub use dir::create_private_directory;
 pub(crate) use dir::{Identity, Lock, PEERS_FILE, replace};
 pub(crate) use log::Log;
 

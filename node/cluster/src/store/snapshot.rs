@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tracing::error;
 
 use super::segment::{self, MAGIC};
-use super::{Source, dir};
+use super::{Source, UnreadableFiles, dir};
 use crate::base::record::{self, Record};
 
 /// Space that is released when the disk is full.
@@ -83,14 +83,16 @@ fn write(path: &Path, source: &Source) -> io::Result<u64> {
 }
 
 /// Deletes segments and snapshots that the snapshot `number` replaces.
-pub(crate) fn delete_covered(dir: &Path, number: u64) {
+pub(crate) fn delete_covered(dir: &Path, number: u64, unreadable: &UnreadableFiles) {
     type PathOf = fn(&Path, u64) -> PathBuf;
     let kinds: [(&str, PathOf); 2] = [("wal-", dir::wal_path), ("snap-", dir::snap_path)];
     for (prefix, path) in kinds {
         let numbers = dir::numbers(dir, prefix).unwrap_or_default();
-        for old in numbers.into_iter().filter(|old| *old < number) {
+        let older = numbers.into_iter().filter(|old| *old < number).map(|old| path(dir, old));
+
+        for file in older.filter(|file| !unreadable.contains(file)) {
             // What stays is read once more at the next start and deleted then.
-            let _ = fs::remove_file(path(dir, old));
+            let _ = fs::remove_file(file);
         }
     }
 }

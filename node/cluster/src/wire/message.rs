@@ -43,6 +43,10 @@ pub(crate) struct WireStatus {
     stuck_loop: Option<String>,
     #[prost(bool, optional, tag = "13")]
     has_cut_link: Option<bool>,
+    #[prost(bool, tag = "14")]
+    requires_logins: bool,
+    #[prost(bool, tag = "15")]
+    is_closed: bool,
     #[prost(message, optional, tag = "40")]
     credentials: Option<CredentialDigests>,
     #[prost(uint64, tag = "41")]
@@ -75,6 +79,12 @@ pub(crate) struct Hello {
     /// The longest payload that the sender reads.
     #[prost(uint64, tag = "11")]
     pub(crate) frame_max: u64,
+    /// The member that the sender knows at the dialled address; empty if any node may answer.
+    #[prost(string, tag = "12")]
+    pub(crate) expected_id: String,
+    /// A node that lists no peers may answer in place of that member.
+    #[prost(bool, tag = "13")]
+    pub(crate) accepts_seed: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -109,6 +119,9 @@ pub(crate) enum RejectCode {
     NameInUse = 3,
     TooMany = 4,
     Unauthorised = 5,
+    OtherNode = 6,
+    Unlisted = 7,
+    NoLogins = 8,
 }
 
 impl RejectCode {
@@ -121,6 +134,9 @@ impl RejectCode {
             Self::NameInUse => "name_in_use",
             Self::TooMany => "too_many",
             Self::Unauthorised => "unauthorised",
+            Self::OtherNode => "other_node",
+            Self::Unlisted => "unlisted",
+            Self::NoLogins => "no_logins",
         }
     }
 }
@@ -426,6 +442,8 @@ impl From<&Status> for WireStatus {
             clock_offset_ms: status.clock_offset_ms,
             ready_members: status.ready_members,
             has_cut_link: status.has_cut_link,
+            requires_logins: status.requires_logins,
+            is_closed: status.is_closed,
             hold_first_start_ms: status.ingest_gap.first_start_ms,
         }
     }
@@ -451,6 +469,8 @@ impl From<WireStatus> for Status {
             clock_offset_ms: wire.clock_offset_ms,
             ready_members: wire.ready_members,
             has_cut_link: wire.has_cut_link,
+            requires_logins: wire.requires_logins,
+            is_closed: wire.is_closed,
         }
     }
 }

@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::revocable::Revocable;
 use super::tls::Tls;
+use crate::base::address::CertificateDigest;
 
 /// TCP ends a connection whose bytes stay unacknowledged for this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -89,12 +90,29 @@ fn prepare(stream: &TcpStream) {
     let _ = socket.set_tcp_keepalive(&keepalive);
 }
 
+/// A stream after its TLS handshake.
+pub(crate) struct Secured {
+    pub(crate) io: Io,
+    /// The other side's certificate; `None` on a simulated network.
+    pub(crate) certificate: Option<CertificateDigest>,
+}
+
+fn peer_certificate(connection: &rustls::CommonState) -> Option<CertificateDigest> {
+    let certificate = connection.peer_certificates()?.first()?;
+
+    ring::digest::digest(&ring::digest::SHA256, certificate).as_ref().try_into().ok()
+}
+
 /// TLS on an incoming stream; `None` when the peer's certificate has no allowed name.
-pub(crate) async fn secure_incoming(tls: Option<&Tls>, io: Io) -> io::Result<Option<Io>> {
-    let Some(tls) = tls else { return Ok(Some(io)) };
+pub(crate) async fn secure_incoming(tls: Option<&Tls>, io: Io) -> io::Result<Option<Secured>> {
+    let Some(tls) = tls else { return Ok(Some(Secured { io, certificate: None })) };
     let io = tls.acceptor.accept(io).await.map_err(explained)?;
-    let allowed = tls.allows(io.get_ref().1.peer_certificates());
-    Ok(allowed.then(|| Box::new(Revocable::new(io, tls.replaced.clone())) as Io))
+    if !tls.allows(io.get_ref().1.peer_certificates()) {
+        return Ok(None);
+    }
+
+    let certificate = peer_certificate(io.get_ref().1);
+    Ok(Some(Secured { io: Box::new(Revocable::new(io, tls.replaced.clone())), certificate }))
 }
 
 /// TLS on an outgoing stream.
@@ -102,10 +120,12 @@ pub(crate) async fn secure_outgoing(
     tls: Option<&Tls>,
     io: Io,
     address: SocketAddr,
-) -> io::Result<Io> {
-    let Some(tls) = tls else { return Ok(io) };
-    let io = tls.connector.connect(tls.name_for(address.ip()), io).await;
-    Ok(Box::new(Revocable::new(io.map_err(explained)?, tls.replaced.clone())))
+) -> io::Result<Secured> {
+    let Some(tls) = tls else { return Ok(Secured { io, certificate: None }) };
+    let io = tls.connector.connect(tls.name_for(address.ip()), io).await.map_err(explained)?;
+
+    let certificate = peer_certificate(io.get_ref().1);
+    Ok(Secured { io: Box::new(Revocable::new(io, tls.replaced.clone())), certificate })
 }
 
 /// One side has refused the certificate of the other.

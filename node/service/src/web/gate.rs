@@ -104,6 +104,18 @@ impl Gate {
         self.current().settings.users.iter().map(|(name, _)| name.clone()).collect()
     }
 
+    /// Whether the file has `basic_auth_users`, even an empty one.
+    #[must_use]
+    pub fn has_users_key(&self) -> bool {
+        self.current().settings.has_users_key
+    }
+
+    /// Whether every client needs a certificate that is verified.
+    #[must_use]
+    pub fn verifies_clients(&self) -> bool {
+        self.current().settings.verifies_clients()
+    }
+
     /// The names in `read_only_users`.
     #[must_use]
     pub fn read_only_users(&self) -> BTreeSet<String> {

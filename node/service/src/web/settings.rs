@@ -36,15 +36,20 @@ pub struct WebSettings {
     pub files: Vec<PathBuf>,
     /// No key has a value, as after a failed write.
     pub(super) is_empty: bool,
+    /// `basic_auth_users` is written, with or without users.
+    pub(super) has_users_key: bool,
 }
 
 impl WebSettings {
+    pub(super) fn verifies_clients(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.client_auth == ClientAuth::RequireAndVerify)
+    }
+
     /// What keeps strangers out.
     pub(super) fn protections(&self) -> Vec<&'static str> {
-        let client_auth = self.tls.as_ref().map(|tls| tls.client_auth);
         let all = [
             ("TLS", self.tls.is_some()),
-            ("client certificates", client_auth == Some(ClientAuth::RequireAndVerify)),
+            ("client certificates", self.verifies_clients()),
             ("passwords", !self.users.is_empty()),
         ];
         all.into_iter().filter_map(|(name, is_on)| is_on.then_some(name)).collect()
@@ -152,7 +157,18 @@ fn read(root: &Section<'_>, folder: &Path) -> WebSettings {
 
     let keys = ["tls_server_config", "http_server_config", "basic_auth_users", "rate_limit"];
     let is_empty = keys.into_iter().all(|key| root.given(key).is_none());
-    WebSettings { tls, http2, headers, users, read_only, rate_limit, files, is_empty }
+    let has_users_key = root.given("basic_auth_users").is_some();
+    WebSettings {
+        tls,
+        http2,
+        headers,
+        users,
+        read_only,
+        rate_limit,
+        files,
+        is_empty,
+        has_users_key,
+    }
 }
 
 fn header((name, value): (&str, Field<'_>)) -> Option<(HeaderName, HeaderValue)> {

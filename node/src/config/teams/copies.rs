@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use tocsin_cluster::UnreadableFiles;
 use tracing::{error, warn};
 
 use super::Version;
@@ -14,22 +15,20 @@ pub(crate) fn path(storage: &Path) -> PathBuf {
 }
 
 /// Empty if there is no usable file.
-pub(crate) fn read(storage: &Path) -> Vec<Version> {
+pub(crate) fn read(storage: &Path, unreadable: &UnreadableFiles) -> Vec<Version> {
     let path = path(storage);
-    // The parser's message could quote a secret.
-    let parse = |bytes: Vec<u8>| {
-        serde_json::from_slice(&bytes).map_err(|_| io::ErrorKind::InvalidData.into())
-    };
+    let text = unreadable.read_small(&path);
+    if text.is_empty() {
+        return Vec::new();
+    }
 
-    fs::read(&path).and_then(parse).unwrap_or_else(|error| {
-        if error.kind() != io::ErrorKind::NotFound {
-            warn!(
-                file = %path.display(),
-                %error,
-                "cannot read the saved copies of the team files; a team with an invalid file \
-                 cannot fall back to its last valid version"
-            );
-        }
+    // The parser's message could quote a secret.
+    serde_json::from_str(&text).unwrap_or_else(|_| {
+        warn!(
+            file = %path.display(),
+            "the saved copies of the team files are damaged; a team with an invalid file cannot \
+             fall back to its last valid version"
+        );
         Vec::new()
     })
 }

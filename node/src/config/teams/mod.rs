@@ -216,7 +216,7 @@ impl TeamFlags {
     #[must_use]
     pub fn differing_teams(&self, storage: &Path) -> Vec<String> {
         let files = self.files().unwrap_or_default();
-        let stored = copies::read(storage);
+        let stored = copies::read(storage, &tocsin_cluster::UnreadableFiles::default());
 
         let differs = |used: &&Version| {
             let read = |paths| Version::read(&used.name, paths, files::DEADLINE).ok();

@@ -124,7 +124,8 @@ pub(crate) async fn load(
     let options = options.clone();
     let load = move || {
         let has_teams = !options.teams.patterns.is_empty();
-        let copies = if has_teams { copies::read(&options.storage_path) } else { Vec::new() };
+        let read = || copies::read(&options.storage_path, &options.cluster.unreadable);
+        let copies = if has_teams { read() } else { Vec::new() };
         load_after(&Earlier::Copies(copies), &options, parts, stop)
     };
     Job::new(LOADING, Duration::MAX, load).run().await?
@@ -303,8 +304,11 @@ async fn load_with_notes(
 
 /// Stores the teams' versions for the next start.
 pub(super) async fn keep_team_copies(shared: &Arc<Shared>) {
-    if !shared.options.teams.patterns.is_empty() {
-        let subject = Subject::File(copies::path(&shared.options.storage_path));
+    let path = copies::path(&shared.options.storage_path);
+    let is_unreadable = shared.options.cluster.unreadable.contains(&path);
+
+    if !shared.options.teams.patterns.is_empty() && !is_unreadable {
+        let subject = Subject::File(path);
         let shared = Arc::clone(shared);
         let write = move || {
             let config = Arc::clone(&shared.active.load().config);

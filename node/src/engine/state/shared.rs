@@ -201,6 +201,7 @@ impl Shared {
             let directory = &shared.options.storage_path;
             let sizes = snapshot::export(
                 directory,
+                shared.cluster.unreadable_files(),
                 silences,
                 log,
                 shared.clock.now(),

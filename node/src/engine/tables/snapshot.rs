@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use prost::Message;
 use serde::{Deserialize, Serialize};
-use tocsin_cluster::{Cluster, Draft, Malformed};
+use tocsin_cluster::{Cluster, Draft, Malformed, UnreadableFiles};
 use tocsin_core::label::AlertHash;
 use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::time;
@@ -141,22 +141,15 @@ fn import_file<M: Message + Default>(
     record: impl Fn(M) -> Result<Option<DatedDraft>, Malformed>,
 ) {
     let path = directory.join(component);
-    let warn_unreadable = |error: io::Error| {
-        warn!(
-            component,
-            file = %path.display(),
-            %error,
-            "cannot read the Alertmanager snapshot; its contents are not imported"
-        );
-    };
+    let note_unreadable = |error| cluster.unreadable_files().note(&path, &error);
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return,
-        Err(error) => return warn_unreadable(error),
+        Err(error) => return note_unreadable(error),
     };
 
     let (mut count, mut damage) = (0, None);
-    let readable = messages(file).map_while(|message| message.map_err(warn_unreadable).ok());
+    let readable = messages(file).map_while(|message| message.map_err(note_unreadable).ok());
     let records = readable.map(|message| message.and_then(&record));
     let records = records.map_while(|record| record.map_err(|error| damage = Some(error)).ok());
     let mut records = records.fuse().flatten();
@@ -239,12 +232,15 @@ fn entry(mesh: MeshEntry) -> Result<DatedDraft, Malformed> {
 /// Writes both files, and returns their sizes in bytes. `log` has each entry with its expiry.
 pub(in crate::engine) fn export(
     directory: &Path,
+    unreadable: &UnreadableFiles,
     silences: &SilenceTable,
     log: impl Iterator<Item = (EntryKey, Entry, Timestamp)>,
     now: Timestamp,
     retention: Duration,
 ) -> io::Result<[u64; 2]> {
     let silences = silences.all(time::sub(now, retention)).into_iter();
+    // Alertmanager would let an acknowledgement mute the alert's next outage too.
+    let silences = silences.filter(|one| !one.is_acknowledgement());
     let silences = silences.map(|one| silences::encode(&one, one.expires_at(retention)));
     let entries = log.filter(|(.., expires_at)| now < *expires_at);
     let entries = entries.map(|(key, entry, expires_at)| {
@@ -252,13 +248,21 @@ pub(in crate::engine) fn export(
         MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) }
     });
     Ok([
-        replace(&directory.join("silences"), silences)?,
-        replace(&directory.join("nflog"), entries)?,
+        replace(&directory.join("silences"), unreadable, silences)?,
+        replace(&directory.join("nflog"), unreadable, entries)?,
     ])
 }
 
-/// Replaces a file as a whole: after a crash it has either the old content or the new one. Answers its size.
-fn replace(path: &Path, messages: impl Iterator<Item = impl Message>) -> io::Result<u64> {
+/// Replaces a file atomically, unless the start could not read it. Returns the written size.
+fn replace(
+    path: &Path,
+    unreadable: &UnreadableFiles,
+    messages: impl Iterator<Item = impl Message>,
+) -> io::Result<u64> {
+    if unreadable.contains(path) {
+        return Ok(0);
+    }
+
     let temporary = path.with_extension("tmp");
     let mut file = BufWriter::new(File::create(&temporary)?);
     for message in messages {

@@ -153,7 +153,7 @@ fn no_damage_to_a_team_changes_another_team() {
                 Step::Reload => Earlier::InUse { versions, held: Vec::new() },
                 Step::Restart => {
                     copies::write(site.0.path(), &versions);
-                    Earlier::Copies(copies::read(site.0.path()))
+                    Earlier::Copies(copies::read(site.0.path(), &Default::default()))
                 }
                 _ => continue,
             };

@@ -164,7 +164,8 @@ fn only_a_reload_that_can_list_the_directory_removes_the_last_team() {
     copies::write(site.0.path(), &versions);
     std::fs::remove_dir_all(site.0.path().join("teams")).unwrap();
 
-    let started = site.load(&Earlier::Copies(copies::read(site.0.path()))).unwrap();
+    let started =
+        site.load(&Earlier::Copies(copies::read(site.0.path(), &Default::default()))).unwrap();
     assert_eq!(receivers(&started, &[("team", "db")]), "db/chat");
     assert!(started.load_templates().unwrap().has("db.text") && started.teams.problems.len() == 1);
 
