@@ -12,6 +12,7 @@ use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{self, Document, Expanded, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::passwords;
 use super::{Config, RoutePlace, Teams, events, files, inhibit, interval, route, tracing};
 use crate::config_reader::file::{File, file, reason};
 use crate::config_reader::{Block, Rules, Warning, global, source};
@@ -38,7 +39,7 @@ pub(super) fn finish(
     features: Features,
 ) -> Result<Config, Mistakes> {
     if !features.event_recorder {
-        config.event_recorder = None;
+        config.is_event_recorder_ignored = config.event_recorder.take().is_some();
     }
     let kafka = config.event_recorder.iter().flat_map(|recorder| &recorder.kafka);
     if let Some(why) = kafka.filter_map(|kafka| events::impossible(&kafka.target)).next() {
@@ -189,7 +190,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         all.iter_mut().for_each(|(_, section)| files::hide_misplaced_secrets(section));
     }
     match expanded {
-        Some(expanded) => hide_variables(&mut all, expanded),
+        Some(expanded) => each_private(&mut all, |value| expanded.hide(value)),
         None => {
             let keys = [
                 "global",
@@ -203,6 +204,8 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
             warn_of_variables(root, &keys, VARIABLES_HINT);
         }
     }
+    mask_passwords(&mut all, rules);
+
     let route = route?;
     let names = receivers.iter().map(|receiver| &*receiver.name);
     route::check_names(&route.receivers, names, "receiver");
@@ -236,6 +239,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         template_places: root.list("templates").iter().map(Field::mark).collect(),
         tracing,
         event_recorder,
+        is_event_recorder_ignored: false,
         texts: Vec::new(),
         silences: Vec::new(),
         expanded: Arc::default(),
@@ -247,8 +251,20 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
     })
 }
 
-/// Hides values of variables, but not in routing: group keys and the API show its matchers and names anyway, and tools need them.
-fn hide_variables(all: &mut ShownSections, expanded: &Expanded) {
+/// The nodes compare a masked URL as they compare secrets.
+fn mask_passwords(all: &mut ShownSections, rules: &Rules) {
+    let mut originals = Vec::new();
+    each_private(all, |value| passwords::mask(value, &mut originals));
+
+    if !originals.is_empty() {
+        let secret = originals.join("\0").as_str().into();
+        rules.secret_values.borrow_mut().insert("URLs".to_owned(), secret);
+    }
+}
+
+/// Visits the shown values that may hold secrets. Routing is left out: group keys and the API show
+/// its matchers and names anyway, and tools need them.
+fn each_private(all: &mut ShownSections, mut visit: impl FnMut(&mut Value)) {
     for (key, section) in all {
         match (key.as_str(), section) {
             ("route" | "inhibit_rules" | "time_intervals" | "mute_time_intervals", _) => {}
@@ -257,10 +273,10 @@ fn hide_variables(all: &mut ShownSections, expanded: &Expanded) {
                     let Value::Map(entries) = receiver else { continue };
                     let private =
                         entries.iter_mut().filter(|(key, _)| key != "name" && key != "labels");
-                    private.for_each(|(_, value)| expanded.hide(value));
+                    private.for_each(|(_, value)| visit(value));
                 }
             }
-            (_, section) => expanded.hide(section),
+            (_, section) => visit(section),
         }
     }
 }

@@ -12,6 +12,7 @@ mod interval;
 mod load;
 mod matchers;
 pub mod own;
+mod passwords;
 mod paths;
 pub mod preview;
 mod rehearsal;
@@ -93,6 +94,8 @@ pub struct Config {
     pub tracing: Option<Tracing>,
     /// Outputs of the event recorder; only with the feature `event-recorder`.
     pub event_recorder: Option<EventRecorder>,
+    /// The file has an `event_recorder`, but the feature is off.
+    pub(crate) is_event_recorder_ignored: bool,
     /// Templates in the settings of receivers, with their places.
     pub texts: Vec<Text>,
     /// The entries of `--silences.files`.

@@ -1,12 +1,16 @@
 //! What the event recorder counts. Outputs are named `<type>:<name>`; without a name they are `file:<path>`, `stdout`,
 //! `webhook:<scheme and host>` and `kafka:<brokers>/<topic>`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tocsin_service::metrics::{Counter, Family, Registry};
 use tokio::sync::mpsc::Sender;
 
 pub(super) struct EventCounts {
+    /// The last error of each output that is failing.
+    pub(super) failures: Mutex<BTreeMap<String, String>>,
     /// By type, output, and `success` or `error`.
     pub(super) recorded: Arc<Family<Counter>>,
     pub(super) bytes: Arc<Family<Counter>>,
@@ -30,6 +34,15 @@ impl EventCounts {
         }
     }
 
+    /// Notes how an output's latest write has ended.
+    pub(super) fn set_failure(&self, output: &str, error: Option<String>) {
+        let mut failures = self.failures.lock();
+        match error {
+            Some(error) => failures.insert(output.to_owned(), error),
+            None => failures.remove(output),
+        };
+    }
+
     /// Shows also how many events wait in `queue`.
     pub(super) fn new<T: Send + 'static>(registry: &Registry, queue: &Sender<T>) -> Self {
         let queued = registry.gauge(
@@ -42,6 +55,7 @@ impl EventCounts {
             queued.set(f64::from(u32::try_from(length).unwrap_or(u32::MAX)));
         });
         Self {
+            failures: Mutex::default(),
             recorded: registry.counters(
                 "alertmanager_events_recorded_total",
                 "The total number of events recorded by the event recorder.",

@@ -106,7 +106,10 @@ async fn write_all(mut queue: mpsc::Receiver<Event>, subject: Subject, destinati
 
 impl Destination {
     fn record(&mut self, mut event: Event) {
-        match self.write(&event.line) {
+        let result = self.write(&event.line);
+        event.counts.set_failure(&event.output, result.as_ref().err().map(ToString::to_string));
+
+        match result {
             Ok(()) => event.is_written = true,
             Err(error) => error!(
                 component = "eventrecorder",

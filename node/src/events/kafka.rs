@@ -182,6 +182,7 @@ impl KafkaWriter {
                 Ok(_) => {
                     waiting.written(count);
                     self.failures = 0;
+                    self.counts.set_failure(&self.name, None);
                 }
                 Err(failure) if !failure.is_of_the_event() => return Err(failure),
                 Err(failure) => {
@@ -223,6 +224,7 @@ impl KafkaWriter {
 
     fn log(&self, failure: &KafkaError) {
         self.counts.kafka_errors.with(&[&self.name, failure.kind()]).inc();
+        self.counts.set_failure(&self.name, Some(report(failure)));
         warn!(component = "eventrecorder", output = %self.name, attempt = self.failures, error = %report(failure), "events cannot be written to Kafka");
     }
 

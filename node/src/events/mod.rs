@@ -132,6 +132,14 @@ impl Recorder {
         active.wanted.send_replace(wanted);
     }
 
+    /// The last error of each failing output, and of the outputs' setup.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        let Some(active) = &self.0 else { return Vec::new() };
+        let failures = active.counts.failures.lock();
+
+        failures.iter().map(|(output, error)| format!("{output}: {error}")).collect()
+    }
+
     /// Identifier of a group of this process: a UUID of version 4.
     pub(crate) fn group_uuid(&self, group: u64) -> String {
         let seed = self.0.as_ref().map_or(0, |active| active.seed);
@@ -198,6 +206,7 @@ impl WriterThread {
 
     async fn change_outputs(&mut self) {
         let wanted = self.wants.borrow_and_update().clone();
+        self.counts.failures.lock().clear();
         let Some(Wanted { config, parts }) = wanted else {
             self.outputs.replace(Outputs::default());
             return;
@@ -205,8 +214,10 @@ impl WriterThread {
 
         let counts = Arc::clone(&self.counts);
         let built = host::compute(move || Outputs::build(&config, &parts, &counts)).await;
-        let (outputs, failed) = built.unwrap_or_else(|_| (Outputs::default(), true));
-        if failed && !self.outputs.is_empty() {
+        let (outputs, errors) =
+            built.unwrap_or_else(|_| (Outputs::default(), vec!["panic".into()]));
+        self.counts.set_failure("event_recorder", errors.first().cloned());
+        if !errors.is_empty() && !self.outputs.is_empty() {
             error!(
                 component = "eventrecorder",
                 "cannot set up the new event recorder outputs; keeping the previous ones"

@@ -39,21 +39,21 @@ enum OutputTarget {
 }
 
 impl Outputs {
-    /// Opens all outputs; returns also whether some failed, which is logged. Waits for files.
+    /// Opens all outputs; returns also why some failed, which is logged. Waits for files.
     pub(super) fn build(
         config: &EventRecorder,
         parts: &NotifierEnv,
         counts: &Arc<EventCounts>,
-    ) -> (Self, bool) {
+    ) -> (Self, Vec<String>) {
         let mut outputs = Vec::new();
-        let mut failed = false;
+        let mut errors = Vec::new();
         for output in &config.files {
             let path = &output.target;
             let name = output.label(|| format!("file:{}", path.display()));
             match FileOutput::open(path) {
                 Ok(file) => outputs.push(Output::new(output, &name, OutputTarget::File(file))),
                 Err(failure) => {
-                    failed = true;
+                    errors.push(format!("{} cannot be opened: {failure}", path.display()));
                     error!(component = "eventrecorder", path = %path.display(), error = %failure, "event file cannot be opened");
                 }
             }
@@ -68,7 +68,7 @@ impl Outputs {
                     outputs.push(Output::new(output, &name, OutputTarget::Webhook(webhook)));
                 }
                 Err(failure) => {
-                    failed = true;
+                    errors.push(format!("a webhook output cannot be set up: {}", report(&failure)));
                     error!(
                         component = "eventrecorder",
                         output = output.name.as_deref(),
@@ -88,7 +88,7 @@ impl Outputs {
             match KafkaOutput::start(&name, &output.target, parts, Arc::clone(counts)) {
                 Ok(kafka) => outputs.push(Output::new(output, &name, OutputTarget::Kafka(kafka))),
                 Err(failure) => {
-                    failed = true;
+                    errors.push(format!("{name} cannot be set up: {}", report(&failure)));
                     error!(
                         component = "eventrecorder",
                         output = %name,
@@ -98,7 +98,7 @@ impl Outputs {
                 }
             }
         }
-        (Self(outputs), failed)
+        (Self(outputs), errors)
     }
 
     pub(super) fn len(&self) -> usize {

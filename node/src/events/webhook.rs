@@ -37,6 +37,7 @@ pub(super) struct WebhookOutput {
 /// Settings and client of the requests.
 struct WebhookTarget {
     name: Arc<str>,
+    counts: Arc<EventCounts>,
     url: Url,
     client: Client,
     timeout: Duration,
@@ -68,6 +69,7 @@ impl WebhookOutput {
         let client = Client::build(&config.http, &parts.deny, &clock)?;
         let target = WebhookTarget {
             name: Arc::clone(&name),
+            counts: Arc::clone(&counts),
             url,
             client,
             timeout: config.timeout,
@@ -157,7 +159,9 @@ impl WebhookTarget {
     async fn post(&self, body: Bytes) {
         let mut backoff = self.backoff.min(BACKOFF_MAX);
         for attempt in 1..=self.attempts {
-            let Err(failure) = self.try_once(&body).await else { return };
+            let Err(failure) = self.try_once(&body).await else {
+                return self.counts.set_failure(&self.name, None);
+            };
             warn!(
                 component = "eventrecorder",
                 output = %self.name,
@@ -168,6 +172,8 @@ impl WebhookTarget {
             if attempt < self.attempts {
                 tokio::time::sleep(backoff).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
+            } else {
+                self.counts.set_failure(&self.name, Some(failure));
             }
         }
         error!(

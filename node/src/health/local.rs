@@ -27,10 +27,17 @@ pub(super) struct LocalState {
     /// Why a changed cluster secret or certificate was not loaded.
     pub(super) cluster_credentials_error: Option<String>,
     pub(super) has_invalid_web_files: bool,
+    pub(super) lacks_cluster_secret: bool,
+    /// The stored files that the start could not read, with the causes.
+    pub(super) unreadable_storage: Vec<String>,
+    pub(super) recorder_failures: Vec<String>,
 }
 
 pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Finding> {
     let mut findings = file_findings(node, &state.files);
+    findings.extend(state.lacks_cluster_secret.then(missing_cluster_secret));
+    findings.extend(first_of(&state.unreadable_storage).map(|why| unreadable_storage(node, &why)));
+    findings.extend(first_of(&state.recorder_failures).map(|why| failing_recorder(node, &why)));
 
     for problem in state.team_problems.iter().take(TEAMS_MAX) {
         let correct = "Correct the file on every node, and run `tocsin amtool config reload`.";
@@ -204,6 +211,39 @@ pub(super) fn first_of(lines: &[String]) -> Option<String> {
         (first, []) => first.clone(),
         (first, others) => format!("{first} (and {} more)", others.len()),
     })
+}
+
+fn missing_cluster_secret() -> Finding {
+    Finding::new(
+        Code::ClusterSecretMissing,
+        "",
+        "The cluster requires logins, but has no secret.",
+        "Only addresses protect the cluster port. Any program on a peer's host can read and change \
+         all state, and a new node must be in the other nodes' `--cluster.peer`.",
+        "Give all nodes the same `--cluster.secret-file`; see \"Authenticate the cluster port\" in \
+         the manual.",
+    )
+}
+
+fn unreadable_storage(node: &str, cause: &str) -> Finding {
+    Finding::new(
+        Code::StorageUnreadable,
+        node,
+        &format!("Node {node} has started without some of its stored files."),
+        &format!("{cause}. The files are kept as they are."),
+        "Let the node's user read its whole data directory, or repair the disk. Then restart the \
+         node, which loads the files.",
+    )
+}
+
+fn failing_recorder(node: &str, cause: &str) -> Finding {
+    Finding::new(
+        Code::EventsNotRecorded,
+        node,
+        &format!("The event recorder of {node} does not record all events."),
+        &format!("{cause}."),
+        "Correct that cause, and reload. The packaged service can write to /var/log/tocsin.",
+    )
 }
 
 fn full_history(limit: HistoryLimit) -> Finding {

@@ -275,6 +275,9 @@ impl Health {
             team_problems: self.engine.config().teams.problems.clone(),
             certificates: self.certificate_expiries(),
             cluster_credentials_error: self.engine.cluster().credentials().error,
+            lacks_cluster_secret: self.engine.cluster().lacks_secret() && view.known > 1,
+            unreadable_storage: self.engine.cluster().unreadable_files().causes(),
+            recorder_failures: self.engine.recorder_failures(),
             has_invalid_web_files: self.gate.as_ref().is_some_and(|gate| gate.has_invalid_files()),
         };
 

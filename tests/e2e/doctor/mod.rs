@@ -11,6 +11,7 @@ mod host;
 mod losses;
 mod network;
 mod nodes;
+mod recorder;
 mod senders;
 mod site;
 

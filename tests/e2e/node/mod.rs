@@ -12,4 +12,5 @@ mod limits;
 mod messages;
 mod mistakes;
 mod rows;
+mod stored_files;
 mod ui;

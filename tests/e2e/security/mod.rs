@@ -1,6 +1,7 @@
 //! Roles, secrets and hostile input.
 
 mod access;
+mod admission;
 mod fuzz_seeds;
 mod rights;
 mod secrets;

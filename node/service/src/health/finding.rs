@@ -55,6 +55,8 @@ codes! {
     PeerNotJoined = "peer_not_joined", Warning, "A configured peer is not in the cluster.";
     PeerOneWay = "peer_one_way", Error, "Two nodes connect in one direction only.";
     PeerUntrusted = "peer_untrusted", Error, "Two nodes do not trust each other.";
+    ClusterSecretMissing = "cluster_secret_missing", Note,
+        "A cluster requires logins, but has neither a secret nor certificates.";
     AdvertiseAddress = "advertise_address", Warning,
         "An advertised address does not lead to its node.";
     NodeStarting = "node_starting", Warning, "A node is not ready yet.";
@@ -94,6 +96,8 @@ codes! {
     OriginRefused = "origin_refused", Note, "A write from another website was refused.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
+    StorageUnreadable = "storage_unreadable", Error, "A node has started without a stored file.";
+    EventsNotRecorded = "events_not_recorded", Warning, "The event recorder loses events.";
     FileHangs = "file_hangs", Warning, "Access to a file hangs.";
     LogStalled = "log_stalled", Warning, "Log lines cannot be written.";
     ThreadsRefused = "threads_refused", Warning, "The process cannot start more threads.";

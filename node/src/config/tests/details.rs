@@ -359,3 +359,17 @@ fn secrets_that_cannot_be_read_yet_are_warned_of() {
 fn the_hash_of_a_file_is_the_start_of_its_md5_in_little_endian() {
     assert_eq!(crate::config::load::file_hash(b"abc"), 0xd23c_9850_0190);
 }
+
+#[test]
+fn a_password_in_a_url_is_masked_and_compared_as_a_secret() {
+    let pager = |password| {
+        receiver(&format!(
+            "pagerduty_configs: [{{routing_key: k, url: 'https://a:{password}@b/'}}]"
+        ))
+    };
+    let [one, other] = ["hunter2", "hunter3"].map(pager);
+
+    assert!(one.original.contains("url: https://a:xxxxx@b/"), "{}", one.original);
+    assert_eq!(one.original, other.original);
+    assert_ne!(one.secrets_digest, other.secrets_digest);
+}

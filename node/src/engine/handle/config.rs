@@ -91,6 +91,16 @@ impl Handle {
         self.shared.metrics.reloaded_at()
     }
 
+    /// Why the event recorder loses events.
+    #[must_use]
+    pub fn recorder_failures(&self) -> Vec<String> {
+        if self.shared.active.load().config.is_event_recorder_ignored {
+            return vec!["event_recorder needs the flag --enable-feature=event-recorder".into()];
+        }
+
+        self.shared.recorder.failures()
+    }
+
     /// Why flags that name receivers have no effect with the loaded configuration.
     #[must_use]
     pub fn flag_mistakes(&self) -> Vec<String> {
