@@ -115,6 +115,17 @@ pub(crate) fn variables(text: &str) -> BTreeMap<String, String> {
 
 /// An environment file in which a variable holds these words, on its last line.
 pub(crate) fn with_words(text: &str, name: &str, words: &[String]) -> String {
+    let words = Vec::from_iter(words.iter().map(|word| quoted(word)));
+
+    with_variable(text, name, &words.join(" "))
+}
+
+/// An environment file that sets these variables, on its last lines.
+pub(crate) fn with_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
+    variables.iter().fold(text.to_owned(), |text, (name, value)| with_variable(&text, name, value))
+}
+
+fn with_variable(text: &str, name: &str, value: &str) -> String {
     let mut text = text.to_owned();
     for set in assignments(&text).iter().rev().filter(|set| set.name == name) {
         text.replace_range(set.place.clone(), "");
@@ -126,8 +137,7 @@ pub(crate) fn with_words(text: &str, name: &str, words: &[String]) -> String {
         text.push('\n');
     }
 
-    let words: Vec<_> = words.iter().map(|word| quoted(word)).collect();
-    let value = words.join(" ").replace('\\', "\\\\").replace('"', "\\\"");
+    let value = value.replace('\\', "\\\\").replace('"', "\\\"");
     text + &format!("{name}=\"{value}\"\n")
 }
 

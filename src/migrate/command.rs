@@ -22,6 +22,7 @@ pub(super) struct CommandLine {
     pub(super) arguments: Vec<String>,
     /// The working directory, as a path on the host.
     pub(super) directory: String,
+    pub(super) variables: BTreeMap<String, String>,
 }
 
 impl CommandLine {
@@ -53,7 +54,8 @@ impl Shell<'_> {
         let is_prefix = |word: &&String| {
             matches!(base_name(word), "exec" | "env" | "nohup") || assignment(word).is_some()
         };
-        let words = &words[words.iter().take_while(is_prefix).count()..];
+        let (prefixes, words) = words.split_at(words.iter().take_while(is_prefix).count());
+        self.assign(prefixes);
         let [program, arguments @ ..] = words else {
             return Err("the unit has no start command".to_owned());
         };
@@ -73,11 +75,18 @@ impl Shell<'_> {
                 program: base_name(program).to_owned(),
                 arguments: arguments.to_vec(),
                 directory: self.directory.clone(),
+                variables: self.variables.clone(),
             }),
             _ => {
                 Err(format!("the unit runs {} rather than Alertmanager itself", base_name(program)))
             }
         }
+    }
+
+    fn assign(&mut self, words: &[String]) {
+        let pairs = words.iter().filter_map(|word| assignment(word));
+
+        self.variables.extend(pairs.map(|(name, value)| (name.into(), value.into())));
     }
 
     fn script(&self, name: &str) -> Result<Option<String>, String> {
@@ -110,10 +119,7 @@ impl Shell<'_> {
                     return Err(format!("the unit's wrapper script uses `{first}`"));
                 }
                 [first, path] if first == "cd" => self.directory = resolve(&self.directory, path),
-                words if words.iter().all(|word| assignment(word).is_some()) => {
-                    let pairs = words.iter().filter_map(|word| assignment(word));
-                    self.variables.extend(pairs.map(|(name, value)| (name.into(), value.into())));
-                }
+                words if words.iter().all(|word| assignment(word).is_some()) => self.assign(words),
                 words => match self.follow(words, depth) {
                     Ok(found) => return Ok(found),
                     Err(why) if words[0] == "exec" => return Err(why),

@@ -9,7 +9,7 @@ use tocsin_node::config::SchemaPlace;
 use tocsin_node::glob;
 use tocsin_service::optional;
 use tocsin_service::secret::shown_path;
-use tocsin_service::yaml::{self, Kind, Node};
+use tocsin_service::yaml::{self, Kind, Node, Value};
 
 use super::found::Found;
 use super::say;
@@ -75,6 +75,14 @@ pub(super) fn has_key(web: &str, key: &str) -> bool {
     let root = document.as_ref().and_then(|document| document.root()).map(Node::kind);
     let Some(Kind::Map(entries)) = root else { return false };
     entries.iter().any(|entry| entry.key.text() == key && !entry.value.is_null())
+}
+
+/// The settings in a YAML file; null if the file is absent or invalid.
+pub(super) fn settings(path: Option<&Path>) -> Result<Value, String> {
+    let text = path.map(|path| optional::present(path, yaml::read_file(path))).transpose()?;
+    let document = yaml::parse(&text.flatten().unwrap_or_default(), "").ok();
+
+    Ok(document.and_then(|document| document.root().map(Value::from)).unwrap_or(Value::Null))
 }
 
 fn walk(

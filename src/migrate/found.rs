@@ -1,5 +1,6 @@
 //! Where packages and guides put Alertmanager and HAProxy, and the flags they run with.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use tocsin_service::optional;
@@ -37,6 +38,8 @@ pub(super) struct Found {
     pub(super) unit: Option<&'static str>,
     /// As the unit and its environment file give them.
     pub(super) flags: Vec<String>,
+    /// Those of Alertmanager's variables that a node reads too.
+    pub(super) variables: BTreeMap<String, String>,
     /// Why the unit's flags are not known.
     pub(super) unknown_flags: Option<String>,
     /// Alertmanager's working directory, as a path on the host.
@@ -64,6 +67,13 @@ impl Found {
             directory: command.clone().map_or_else(|_| working_directory(text), |it| it.directory),
             ..Self::default()
         };
+
+        found.variables = match &command {
+            Ok(command) => command.variables.clone(),
+            // Whoever passes the flags has been told why the unit cannot be read.
+            Err(_) => unit::environment(text, root).unwrap_or_default(),
+        };
+        found.variables.retain(|name, _| is_read_by_node(name));
 
         let is_debian = command.is_ok_and(|command| command.program == DEBIAN_PROGRAM);
         found.config = found.find_config(is_debian);
@@ -115,6 +125,15 @@ impl Found {
     pub(super) fn below_root(&self, path: &str) -> PathBuf {
         self.root.join(resolve(&self.directory, path).trim_start_matches('/'))
     }
+}
+
+/// Proxies, AWS, tracing, trusted CAs and the time zone.
+fn is_read_by_node(variable: &str) -> bool {
+    let proxies = ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"];
+
+    proxies.iter().any(|proxy| proxy.eq_ignore_ascii_case(variable))
+        || ["AWS_", "OTEL_", "SSL_CERT_"].iter().any(|prefix| variable.starts_with(prefix))
+        || variable == "TZ"
 }
 
 /// The name of the host below a root; empty if it has none.
@@ -189,7 +208,7 @@ fn with_ending(directory: &Path, ending: &str) -> Result<Vec<PathBuf>, String> {
     Ok(files)
 }
 
-fn value<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
+pub(super) fn value<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
     flags.iter().find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='))
 }
 

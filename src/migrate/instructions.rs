@@ -48,9 +48,6 @@ pub(super) fn text(found: &Found) -> String {
              Alertmanager can read them, correct the paths, and start it with --web.config.file"
                 .to_owned(),
             format!("Start Alertmanager: systemctl enable --now {unit}"),
-            "Acknowledgements are now plain silences. Expire those whose comment begins with \
-             \"I'm on it\", or they also mute the next outage"
-                .to_owned(),
             "List every Alertmanager as a target in Prometheus, not the balancer".to_owned(),
         ]);
     }

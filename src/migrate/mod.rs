@@ -3,16 +3,17 @@
 
 mod account;
 mod command;
+mod dropped;
 pub(crate) mod files;
 mod follow;
 mod found;
 mod instructions;
 mod keepalived;
+mod service;
 mod state;
 mod target;
 mod watchers;
 
-use std::collections::BTreeSet;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -20,11 +21,9 @@ use std::process::ExitCode;
 use tocsin_lb::convert;
 use tocsin_node::message::Templates;
 use tocsin_node::options::Features;
-use tocsin_service::optional;
 
-use crate::{cli, fail};
+use crate::fail;
 use found::Found;
-use state::OwnState;
 use target::Target;
 
 /// The flags of `tocsin migrate`.
@@ -34,7 +33,7 @@ pub(crate) struct Flags {
     #[arg(long)]
     check: bool,
     /// Only print Alertmanager's unit and storage directory, as unit=NAME and state=DIR; with
-    /// --check also config=FILE and url=URL
+    /// --check also config=FILE, url=URL and, for each loss of a rollback, dropped=TEXT
     #[arg(long)]
     describe: bool,
     /// Hide values when printing flags and lines of haproxy.cfg
@@ -119,10 +118,19 @@ fn describe(flags: &Flags) -> ExitCode {
 
     let url = local_url(&found);
     say(&format!("unit={}", found.unit.unwrap_or_default()));
-    say(&format!("state={}", flags.state.clone().or(found.state).unwrap_or_default().display()));
+    say(&format!(
+        "state={}",
+        flags.state.clone().or(found.state.clone()).unwrap_or_default().display()
+    ));
     if flags.check {
-        let config = flags.config.clone().or(found.config).unwrap_or_default();
+        let config = flags.config.clone().or(found.config.clone()).unwrap_or_default();
         say(&format!("config={}\nurl={url}", config.display()));
+
+        let target = Target::open(&flags.root, true);
+        let dropped = target.and_then(|target| dropped::list(&found, &target));
+        for text in dropped.unwrap_or_else(|error| vec![format!("unknown changes; {error}")]) {
+            say(&format!("dropped={text}"));
+        }
     }
     ExitCode::SUCCESS
 }
@@ -194,7 +202,7 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
 
     let steps: [(&str, Step); 4] = [
         ("Configuration", configuration),
-        ("Flags", service_flags),
+        ("Flags", |flags, found, target, _| service::import(flags, found, target)),
         ("Silences and notification log", |_, found, target, _| state::import(found, target)),
         ("Balancer", balancer),
     ];
@@ -296,108 +304,6 @@ fn configuration(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     let text = read(path)?;
     let taken = files::take_all(&files::named_in(&text, path, found), target);
     target.write("/etc/tocsin/alertmanager.yml", text.as_bytes(), Some(path)).and(taken)
-}
-
-/// Alertmanager's flags as ours, which are the same but for where files are.
-fn service_flags(
-    flags: &Flags,
-    found: &Found,
-    target: &Target,
-    _: &mut Outcome,
-) -> Result<(), String> {
-    let mut kept = Vec::new();
-    for flag in &found.flags {
-        let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
-        match name {
-            "--config.file" | "--storage.path" => {
-                say(&format!(
-                    "  {}: set by Tocsin's systemd unit",
-                    if flags.hide_values { name } else { flag }
-                ));
-            }
-            "--web.config.file" | "--cluster.tls-config" if !value.is_empty() => {
-                let to = match name {
-                    "--web.config.file" => "/etc/tocsin/web.yml",
-                    _ => "/etc/tocsin/cluster-tls.yml",
-                };
-                let path = found.below_root(value);
-                let text = read(&path)?;
-                files::take_all(&files::named_in(&text, &path, found), target)?;
-                target.write(to, text.as_bytes(), Some(&path))?;
-                kept.push(format!("{name}={to}"));
-            }
-            _ => kept.push(flag.clone()),
-        }
-    }
-    kept.retain(|flag| is_accepted(flag, flags.hide_values));
-
-    let path = target.environment_file("tocsin-node");
-    if !kept.is_empty() && flags.check {
-        let names = BTreeSet::from_iter(kept.iter().filter_map(|flag| flag.split('=').next()));
-        say(&format!("  to import: {}", Vec::from_iter(names).join(", ")));
-    }
-    if !kept.is_empty() {
-        target.follow_source(&path, kept.join("\n").as_bytes(), "Alertmanager's command line")?;
-    }
-
-    let before = optional::read(&target.below_root(&path))?.unwrap_or_default();
-    let mut present = found::flags_in(&before);
-    let was_dry_run =
-        present.extract_if(.., |flag| flag.starts_with("--notify.dry-run")).count() > 0;
-    if was_dry_run {
-        say("  --notify.dry-run is removed: the node will send real notifications");
-    }
-
-    let is_named = kept.iter().chain(&present).any(|flag| flag.starts_with("--cluster.peer-name"));
-    let mut added = Vec::new();
-    // A node that keeps its state keeps its name, which its peers know.
-    if found.config.is_some() && !is_named && OwnState::of(found, target)? != OwnState::Current {
-        added.extend(host_name(target)?.map(|name| format!("--cluster.peer-name={name}")));
-    }
-
-    if target.was_edited(&path)? && (was_dry_run || !added.is_empty()) {
-        present.extend(added);
-        return target.amend(&path, &crate::unit::with_words(&before, "ARGS", &present));
-    }
-
-    kept.extend(added);
-    if kept.is_empty() && !was_dry_run {
-        say("  no flags to import");
-        return Ok(());
-    }
-
-    // What the old installation does not set, such as the cluster's secret, is the administrator's.
-    let name = |flag: &str| {
-        let name = flag.split('=').next().unwrap_or(flag).trim_start_matches('-');
-        name.strip_prefix("no-").unwrap_or(name).to_owned()
-    };
-    let mut taken_over: Vec<_> = kept.iter().map(|flag| name(flag)).collect();
-    if taken_over.iter().any(|name| name == "cluster.tls-config") {
-        // A node knows its peers by one or the other.
-        taken_over.push("cluster.secret-file".to_owned());
-    }
-    kept.extend(present.into_iter().filter(|flag| !taken_over.contains(&name(flag))));
-    // Last in every run, so that a second run changes nothing.
-    kept.sort_by_key(|flag| flag.starts_with("--cluster.peer-name"));
-    let text = crate::unit::with_words(&before, "ARGS", &kept);
-    target.write(&path, text.as_bytes(), None)
-}
-
-/// Reports a flag that Tocsin refuses.
-fn is_accepted(flag: &str, hide_value: bool) -> bool {
-    let Some(why) = cli::why_refused(flag) else { return true };
-
-    match flag.split_once('=').filter(|_| hide_value) {
-        Some((name, _)) => say(&format!("  left out: {name}: unknown flag or invalid value")),
-        None => say(&format!("  left out: {flag}: {why}")),
-    }
-    false
-}
-
-/// `None` for a name that other hosts may have too.
-fn host_name(target: &Target) -> Result<Option<String>, String> {
-    let name = found::host_name(&target.below_root("/"))?;
-    Ok((!name.is_empty() && !name.starts_with("localhost")).then_some(name))
 }
 
 /// The translation of `haproxy.cfg`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
@@ -16,6 +16,8 @@ use super::say;
 /// was written there. `source PATH SUM` has the [`sum`] of what a file was made from, and
 /// `conflict PATH SUM MARK` a changed source that awaits its merge.
 const JOURNAL: &str = "/var/lib/tocsin-setup/migrate";
+
+const STATE_MODE: u32 = 0o600;
 
 /// The host that is written to.
 #[derive(Debug)]
@@ -62,7 +64,7 @@ impl Target {
         if is_rpm { rpm } else { format!("/etc/default/{unit}") }
     }
 
-    /// Settings: for root and the service's group.
+    /// Settings. Those in `/etc/tocsin` are private.
     /// # Errors
     /// Why it cannot be written.
     pub(super) fn write(
@@ -71,9 +73,23 @@ impl Target {
         bytes: &[u8],
         from: Option<&Path>,
     ) -> Result<(), String> {
-        let owner = self.account.ids.map(|(_, group)| (0, group));
-        let mode = if path.starts_with("/etc/tocsin/") { 0o640 } else { 0o644 };
-        self.put(path, bytes, mode, owner.filter(|_| mode == 0o640), from)
+        if path.starts_with("/etc/tocsin/") {
+            self.write_private(path, bytes, from)
+        } else {
+            self.put(path, bytes, 0o644, None, from)
+        }
+    }
+
+    /// Settings that only root and the service's group may read.
+    /// # Errors
+    /// Why it cannot be written.
+    pub(super) fn write_private(
+        &self,
+        path: &str,
+        bytes: &[u8],
+        from: Option<&Path>,
+    ) -> Result<(), String> {
+        self.put(path, bytes, 0o640, self.account.ids.map(|(_, group)| (0, group)), from)
     }
 
     /// Changes a file of settings that somebody has edited. It still counts as edited afterwards.
@@ -95,7 +111,7 @@ impl Target {
     /// # Errors
     /// Why it cannot be written.
     pub(super) fn write_state(&self, path: &str, bytes: &[u8]) -> Result<(), String> {
-        self.put(path, bytes, 0o600, self.account.ids, None)
+        self.put(path, bytes, STATE_MODE, self.account.ids, None)
     }
 
     fn put(
@@ -194,6 +210,9 @@ impl Target {
         let directory = place.parent().unwrap_or(&self.root);
         if !directory.exists() {
             std::fs::create_dir_all(directory)?;
+            if mode == STATE_MODE {
+                std::fs::set_permissions(directory, PermissionsExt::from_mode(0o750))?;
+            }
             give(directory, owner)?;
         }
         let fresh = beside(place, ".new");

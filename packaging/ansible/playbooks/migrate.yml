@@ -69,13 +69,13 @@
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
+    - name: Provide the cluster secret
+      ansible.builtin.import_tasks: tasks/secret.yml
+
     - name: Import the configuration and the flags
       ansible.builtin.command:
         argv: "{{ tocsin_migrate_command + ['--hide-values'] }}"
       changed_when: true
-
-    - name: Provide the cluster secret
-      ansible.builtin.import_tasks: tasks/secret.yml
 
     - name: Add the secret and the peers to the flags
       tocsin.cluster.step:

@@ -21,6 +21,25 @@
       failed_when: tocsin_haproxy.status.LoadState != 'loaded'
       when: tocsin_is_balancer
 
+    - name: Find what the rollback would drop
+      ansible.builtin.command:
+        argv: "{{ tocsin_migrate_command + ['--describe', '--check'] }}"
+      register: tocsin_differences
+      failed_when: false
+      changed_when: false
+
+    - name: Require a confirmation for what would be dropped
+      ansible.builtin.assert:
+        that: tocsin_dropped | length == 0 or tocsin_confirm_rollback | default(false) | bool
+        fail_msg: >-
+          The rollback would drop {{ tocsin_dropped | join('; ') }}. No host was touched. Carry
+          these over, as "Go back to Alertmanager" in the manual says, or accept the loss with
+          -e tocsin_confirm_rollback=true.
+        success_msg: "The rollback drops: {{ tocsin_dropped | join('; ') or 'nothing' }}."
+      vars:
+        tocsin_dropped: >-
+          {{ tocsin_differences.stdout | default('') | regex_findall('(?m)^dropped=(.*)$') }}
+
     # A fault in this check must not prevent the rollback.
     - name: Note the balancers' addresses # noqa: ignore-errors
       ansible.builtin.import_tasks: tasks/note_addresses.yml
@@ -41,12 +60,6 @@
         msg:
           - List every Alertmanager as a target in Prometheus, instead of the balancer.
           - Remove Tocsin's packaged rules and the job tocsin-lb, or TocsinBalancerDown pages.
-          - >-
-            Alertmanager uses its old configuration. Copy over any changes made since the migration,
-            above all TLS and passwords; see "Go back to Alertmanager" in the manual.
-          - >-
-            Acknowledgements are now plain silences. Expire those whose comment begins with
-            "I'm on it", or they also mute the next outage.
       run_once: true
 
     - name: Fail if a balancer has lost an address

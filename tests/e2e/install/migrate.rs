@@ -556,3 +556,78 @@ fn follow_trusts_the_ca_of_its_http_settings() {
     let trusted = follow.output().expect("the binary runs");
     assert!(trusted.status.success(), "{trusted:?}");
 }
+
+#[test]
+fn the_variables_that_a_node_reads_are_imported_privately() {
+    let host = Host::new();
+    host.put(
+        "etc/systemd/system/prometheus-alertmanager.service.d/proxy.conf",
+        "[Service]\nEnvironment=https_proxy=http://proxy:3128 AWS_SECRET_ACCESS_KEY=k3y GOGC=50\n",
+    );
+
+    let output = said(&host.migrate(&["--accept-unsupported"]));
+    let written = host.read("etc/default/tocsin-node");
+
+    assert!(output.contains("AWS_SECRET_ACCESS_KEY, https_proxy") && !output.contains("k3y"));
+    let variables = "AWS_SECRET_ACCESS_KEY=\"k3y\"\nhttps_proxy=\"http://proxy:3128\"\nARGS=";
+    assert!(written.starts_with(&format!("# Mine.\n{variables}")), "{written}");
+    let mode = host.path("etc/default/tocsin-node").metadata().expect("written").permissions();
+    assert_eq!(mode.mode() & 0o007, 0);
+
+    host.migrate(&["--accept-unsupported"]);
+    assert_eq!(host.read("etc/default/tocsin-node"), written);
+}
+
+const USERS: &str =
+    "basic_auth_users: {ann: $2y$10$X0h1gDsPszWURQaxFh.zoubFi6DXncSjhoQNJgRrnGs7EsimhC7zG}\n";
+
+#[test]
+fn a_cluster_with_passwords_is_migrated_only_with_a_secret() {
+    let host = Host::new();
+    host.put("etc/prometheus/web.yml", USERS);
+    let flags =
+        "--flags=--cluster.peer=203.0.113.11:9094 --web.config.file=/etc/prometheus/web.yml";
+
+    let refused = host.migrate(&[flags]);
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(said(&refused).contains("error: a cluster with logins needs a secret"));
+
+    host.put("etc/tocsin/cluster.secret", "a-secret-that-has-more-than-32-bytes\n");
+    assert_ne!(host.migrate(&[flags]).status.code(), Some(1));
+    let written = host.read("etc/default/tocsin-node");
+    assert!(written.contains("--cluster.secret-file=/etc/tocsin/cluster.secret"), "{written}");
+
+    host.migrate(&[flags]);
+    assert_eq!(host.read("etc/default/tocsin-node"), written);
+}
+
+#[test]
+fn a_rollback_learns_what_it_would_drop() {
+    let host = Host::new();
+    let dropped = || {
+        let output = said(&host.migrate(&["--describe", "--check"]));
+        Vec::from_iter(
+            output.lines().filter_map(|it| Some(it.strip_prefix("dropped=")?.to_owned())),
+        )
+    };
+    host.migrate(&["--accept-unsupported"]);
+    assert_eq!(dropped(), [""; 0]);
+
+    host.put("etc/tocsin/web.yml", &format!("{USERS}tls_server_config: {{cert_file: a}}\n"));
+    host.put("etc/default/tocsin-node", "ARGS=--web.config.file=web.yml --notify.fallback=a=b\n");
+    for file in ["alertmanager.yml", "mine/one.tmpl", "lb.yml"] {
+        host.put(&format!("etc/tocsin/{file}"), "# Changed.\n");
+    }
+
+    assert_eq!(
+        dropped(),
+        [
+            "TLS",
+            "the passwords of web.yml",
+            "the changes to /etc/tocsin/alertmanager.yml",
+            "the changes to /etc/tocsin/mine/one.tmpl",
+            "the flags --notify.fallback",
+            "the changes to /etc/tocsin/lb.yml, including any TLS and passwords",
+        ]
+    );
+}
