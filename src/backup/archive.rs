@@ -33,6 +33,9 @@ pub(super) struct Manifest {
     pub host: String,
     pub created: String,
     pub config_file: PathBuf,
+    /// Whether the node required logins. Release 1.5.0 does not say.
+    #[serde(default)]
+    pub requires_logins: bool,
     /// What was left out, and why.
     pub omitted: Vec<String>,
 }

@@ -87,6 +87,7 @@ fn write(site: &Site, out: &File) -> Result<String> {
         host: rustix::system::uname().nodename().to_string_lossy().into_owned(),
         created: format!("{:.0}", jiff::Timestamp::now()),
         config_file: site.config_file(),
+        requires_logins: site.requires_logins(),
         omitted,
     };
     let written =

@@ -2,6 +2,7 @@
 
 mod archive;
 mod create;
+mod flags;
 mod install;
 mod plan;
 mod restore;

@@ -10,6 +10,7 @@ use tocsin_node::backup::{self, is_record_file};
 use tocsin_service::optional;
 
 use super::archive::{Backup, Files};
+use super::flags;
 use super::site::Site;
 
 /// Nobody's work is lost when this is replaced.
@@ -26,6 +27,10 @@ pub(super) struct Plan {
     /// The files of `set_aside` that the node needs and this host lacks.
     pub missing: Vec<PathBuf>,
     pub unchanged: Vec<PathBuf>,
+    /// The host's own certificates and keys, which differ from those in the archive.
+    pub kept: Vec<PathBuf>,
+    /// Whether the node must not start without logins.
+    pub needs_logins: bool,
     /// The present data, which is moved away.
     pub old_data: Vec<PathBuf>,
     /// What may be replaced only with consent.
@@ -42,10 +47,16 @@ impl Plan {
             return Ok(plan);
         }
 
-        for (original, content) in &backup.files {
+        plan.needs_logins = backup.manifest.requires_logins;
+        let merged_flags = plan.add_flags(backup, site)?;
+
+        for (original, content) in backup.files.iter().filter(|file| Some(file.0) != merged_flags) {
             let target = target(original, &backup.manifest.config_file, site);
             if holds(&target, content) {
                 plan.unchanged.push(target);
+            } else if is_pem(content) && is_permitted(&target, site) && target.is_file() {
+                plan.set_aside.insert(original.clone(), content.clone());
+                plan.kept.push(target);
             } else if is_permitted(&target, site) {
                 if target.symlink_metadata().is_ok() && !holds(&target, PACKAGED_CONFIG) {
                     plan.conflicts.push(target.display().to_string());
@@ -59,6 +70,25 @@ impl Plan {
             }
         }
         Ok(plan)
+    }
+
+    /// Restores the service's flags, and returns the path of the archive's file that has them. The
+    /// unit reads two files, and the later one wins.
+    fn add_flags<'a>(
+        &mut self,
+        backup: &'a Backup,
+        site: &Site,
+    ) -> Result<Option<&'a PathBuf>, String> {
+        let saved = backup.files.iter().rfind(|(path, _)| is_flags_file(path));
+        let target = site.service_files.iter().rfind(|path| is_flags_file(path));
+        let Some(((original, saved), target)) = saved.zip(target) else { return Ok(None) };
+
+        let present = optional::read_lossy(target)?.unwrap_or_default();
+        match flags::merged(&present, &String::from_utf8_lossy(saved)) {
+            Some(text) => drop(self.install.insert(target.clone(), text.into_bytes())),
+            None => self.unchanged.push(target.clone()),
+        }
+        Ok(Some(original))
     }
 
     /// The files of `install` that hold a certificate or a private key in PEM format.
@@ -90,10 +120,14 @@ fn is_pem(content: &[u8]) -> bool {
     content.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN "))
 }
 
-/// Whether a file holds the service's flags, which each host has for itself.
+/// Whether a file belongs to the service, rather than to the node's configuration.
 fn is_service_file(file: &Path) -> bool {
     let is_drop_in = file.parent().is_some_and(|at| at.to_string_lossy().ends_with("service.d"));
-    is_drop_in || file.ends_with("tocsin-node")
+    is_drop_in || is_flags_file(file)
+}
+
+fn is_flags_file(file: &Path) -> bool {
+    file.ends_with("tocsin-node")
 }
 
 /// Files beside the original configuration keep their place relative to it.

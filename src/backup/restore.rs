@@ -113,6 +113,10 @@ fn stage(file: &File, plan: &Plan, site: &Site, owner: Owner, kept: &Path) -> Re
     let directory = backup::directory(&site.storage());
     let mark = backup::restore_mark(&site.storage());
     staged.push(owner.stage(&mark, io::empty()).map_err(at(&mark))?);
+    if plan.needs_logins {
+        let mark = backup::logins_mark(&site.storage());
+        staged.push(owner.stage(&mark, io::empty()).map_err(at(&mark))?);
+    }
 
     let read = archive::read(file, |name, content| {
         owner.stage(&directory.join(name), content).map(|records| staged.push(records))
@@ -139,6 +143,7 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
     let mut report = backup.summary()
         + &section("Restored", [data].into_iter().chain(installed))
         + &section("Already up to date", plan.unchanged.iter().map(|path| path.display()))
+        + &section("Kept this host's own", plan.kept.iter().map(|path| path.display()))
         + &section(
             "Not installed; compare these with this host's files and copy what you need",
             set_aside.map(|path| path.display().to_string()),
@@ -157,25 +162,29 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
     let missing = plan.missing.iter().map(|path| path.display());
     report +=
         &section("The node needs these files, but they are missing on this host", missing.clone());
-    report += &next_steps(plan);
+    report += &next_steps(plan, site);
     if !io::stdout().is_terminal() {
         report.extend(missing.map(|path| format!("missing={path}\n")));
     }
     report
 }
 
-fn next_steps(plan: &Plan) -> String {
+fn next_steps(plan: &Plan, site: &Site) -> String {
     let certificates = plan.certificates().map(|path| format!("\n       {}", path.display()));
     let certificates = certificates.collect::<Vec<_>>().concat();
     let certificate_step = format!(
         "These certificates and keys are now those of the node that made the backup.\n     \
-         If each host has its own, put this host's files back:{certificates}"
+         If each host has its own, install this host's files instead:{certificates}"
     );
 
-    let mut steps = vec![
-        "Flags are not restored. Set the previous flags, such as --web.access-file and \
-         --notify.fallback.",
-    ];
+    let mut steps = Vec::new();
+    let is_handled = |file| plan.install.contains_key(file) || plan.unchanged.contains(file);
+    if !site.service_files.iter().any(is_handled) {
+        steps.push(
+            "Flags were not restored. Set the previous flags, such as --web.access-file and \
+             --notify.fallback.",
+        );
+    }
     if !certificates.is_empty() {
         steps.push(&certificate_step);
     }

@@ -128,6 +128,16 @@ impl Site {
         self.absolute(&self.options.config_file)
     }
 
+    pub(super) fn requires_logins(&self) -> bool {
+        let absolute = |path: &Option<PathBuf>| path.as_ref().map(|path| self.absolute(path));
+
+        tocsin_node::requires_logins(&Options {
+            web_config_file: absolute(&self.options.web_config_file),
+            web_access_file: absolute(&self.options.web_access_file),
+            ..self.options.clone()
+        })
+    }
+
     /// The YAML files that flags name, except the cluster's.
     pub(super) fn flag_files(&self) -> Vec<PathBuf> {
         let Options { web_config_file, web_access_file, receivers_smtp_oauth2_file, .. } =

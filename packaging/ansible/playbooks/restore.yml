@@ -84,13 +84,8 @@
               files=lookup('tocsin.cluster.files', tocsin_source, 'host', inventory_hostname)) }}
 
         - name: Restore the data and the files, but keep the host's own certificates
-          ansible.builtin.shell: |
-            set -e
-            [ ! -d /etc/tocsin/tls ] || cp -a /etc/tocsin/tls .
-            tocsin restore --force {{ tocsin_archive.dest | quote }}
-            [ ! -d tls ] || cp -a tls /etc/tocsin/
-          args:
-            chdir: "{{ tocsin_unpacked }}"
+          ansible.builtin.command:
+            argv: [tocsin, restore, --force, "{{ tocsin_archive.dest }}"]
           register: tocsin_restored
           changed_when: true
 

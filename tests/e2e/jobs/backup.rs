@@ -82,10 +82,10 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
     let mut new = packaged_host();
     run(on(&new, "restore --check").arg(&archive), 0, &format!(" {} alerts", sink.count()));
     assert!(!path(&new, "data").exists());
-    run(on(&new, "restore").arg(&archive), 0, "not-installed");
+    run(on(&new, "restore").arg(&archive), 0, "etc/default/tocsin-node");
     assert_eq!(shell(&new, "ls data/tocsin"), "lock\nrestored\nwal-000000000001\n");
     assert_eq!(shell(&new, "ls etc/tocsin"), "alertmanager.yml\ntemplates\nweb.yml\n");
-    assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"\"\n");
+    assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"--web.config.file=web.yml\"\n");
     if needs::is_met(needs::root("the check of the restored files' owners")) {
         assert_eq!(shell(&new, "find data ! -user daemon"), "");
         let owners = shell(&new, "stat -c '%U:%G %a' etc/tocsin/templates etc/tocsin/templates/*");
@@ -107,6 +107,33 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
         shell(&new, "cat etc/tocsin/web.yml; find data -name web.yml -exec cat {} +"),
         "{}# edited"
     );
+}
+
+#[test]
+fn a_restored_node_keeps_its_logins_and_its_own_certificate() {
+    let pem = |name| format!("-----BEGIN CERTIFICATE-----\n{name}\n");
+    let config = "route: {receiver: a}\nreceivers: [{name: a}]\ntemplates: [node.crt]\n";
+    let access_flag = "--web.access-file=etc/tocsin/access.yml";
+    let mut old = packaged_host();
+    old.write("etc/tocsin/alertmanager.yml", config);
+    old.write("etc/tocsin/node.crt", &pem("old"));
+    old.write("etc/tocsin/access.yml", "grants: [{roles: [viewer], anonymous: true}]");
+    old.write("etc/default/tocsin-node", "ARGS=--web.access-file=access.yml --cluster.peer=a:1");
+    start(&mut old);
+    run(&mut on(&old, "backup b.tgz"), 0, "Wrote");
+
+    let mut new = packaged_host();
+    new.write("etc/tocsin/node.crt", &pem("new"));
+    run(on(&new, "restore").arg(path(&old, "b.tgz")), 0, "Kept this host's own");
+    assert_eq!(shell(&new, "cat etc/tocsin/node.crt"), pem("new"));
+    assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"--web.access-file=access.yml\"\n");
+
+    // This command ignores the service's flags, as that of a container does.
+    new.start();
+    new.wait_line("the restored backup is of a node with logins");
+    assert_eq!(new.process().wait_end(LIMIT).code(), Some(1));
+    new.command.arg(access_flag);
+    start(&mut new);
 }
 
 #[test]
