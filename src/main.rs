@@ -12,6 +12,7 @@ mod node;
 mod secret;
 mod service;
 mod setup;
+mod site;
 mod unit;
 
 use std::ffi::OsString;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         Ok(Mode::Secret(cli::SecretCommand::New)) => secret::new(),
         Ok(Mode::Secret(cli::SecretCommand::Hash)) => secret::hash(),
         Ok(Mode::Secret(cli::SecretCommand::HashToken)) => secret::hash_token(),
+        Ok(Mode::Site(flags)) => site::run(&flags),
         Ok(Mode::Setup(command)) => setup::run(&command),
         Err(Refusal::Text(text)) => {
             let _closed_pipe = std::io::stdout().write_all(text.as_bytes());

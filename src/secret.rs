@@ -74,13 +74,19 @@ fn print_hash(hash: io::Result<Option<String>>, rule: &str) -> ExitCode {
 
 /// Prints one secret on a line of its own, ready for a file.
 pub(crate) fn new() -> ExitCode {
-    let mut secret = [0; SECRET_BYTES];
-    if let Err(error) = getrandom::fill(&mut secret) {
-        return fail(&format!(
-            "tocsin secret: error: cannot get random bytes from the system: {error}\n"
-        ));
+    match generate_line() {
+        Ok(line) => print(line.trim_end()),
+        Err(error) => fail(&format!("tocsin secret: error: {error}\n")),
     }
-    print(&STANDARD.encode(secret))
+}
+
+/// A new secret, password or token, with a line ending.
+pub(crate) fn generate_line() -> Result<String, String> {
+    let mut secret = [0; SECRET_BYTES];
+    getrandom::fill(&mut secret)
+        .map_err(|error| format!("cannot get random bytes from the system: {error}"))?;
+
+    Ok(STANDARD.encode(secret) + "\n")
 }
 
 fn print(line: &str) -> ExitCode {

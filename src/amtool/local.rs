@@ -1,5 +1,6 @@
 //! Finds this host's node or balancer, for amtool and doctor without a configured URL.
 
+use std::fs::File;
 use std::net::{SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 
@@ -14,23 +15,41 @@ const USUAL_API_PORT: u16 = 9093;
 const USUAL_STATS_PORT: u16 = 8404;
 pub(super) const USUAL_URL: &str = "http://localhost:9093";
 
+/// Installed by `tocsin-setup --site`, and readable only by root and the services.
+const HOST_LOGIN: &str = "/etc/tocsin/host-login.yml";
+
 /// A client for the API of this host.
 pub(super) async fn client(http_config: Option<&Path>) -> Result<Client, Failure> {
-    let config = config(http_config)?;
-
     for url in urls(Path::new("/"), Purpose::Api) {
-        match Client::with_config(&url, &config)?.with_served_scheme().await {
+        match connect(&url, http_config).await? {
             // As in Alertmanager's amtool, this URL may redirect.
-            Some(client) if client.address() == USUAL_URL => break,
-            Some(client) => return Ok(client),
+            Some((client, _)) if client.address() == USUAL_URL => break,
+            Some((client, _)) => return Ok(client),
             None => {}
         }
     }
     Client::new(USUAL_URL, http_config)
 }
 
+/// A client for one of [`urls`], with its settings; `None` if nothing listens there.
+pub(super) async fn connect(
+    url: &str,
+    http_config: Option<&Path>,
+) -> Result<Option<(Client, HttpConfig)>, Failure> {
+    // Any user can listen on a free port, so the host's token goes only to a verified server.
+    let login = Path::new(HOST_LOGIN);
+    if http_config.is_none() && url.starts_with("https:") && File::open(login).is_ok() {
+        let config = config(Some(login))?;
+        return Ok(Some((Client::with_config(url, &config)?, config)));
+    }
+
+    let config = config(http_config)?;
+    let client = Client::with_config(url, &config)?.with_served_scheme().await;
+    Ok(client.map(|client| (client, config)))
+}
+
 /// A request does not leave this host, and certificates rarely name `localhost`.
-pub(super) fn config(file: Option<&Path>) -> Result<HttpConfig, Failure> {
+fn config(file: Option<&Path>) -> Result<HttpConfig, Failure> {
     let mut config = file.map(client::load).transpose()?.unwrap_or_default();
     config.proxy.from_environment = false;
 

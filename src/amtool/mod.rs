@@ -53,6 +53,11 @@ pub(crate) fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
+/// What may stand in the place of the last word.
+pub(crate) fn completions(words: &[String]) -> String {
+    complete::candidates(&Cli::command(), words, walk::default_command)
+}
+
 /// Reads the words unparsed, because a mistyped flag must not look like a difference either.
 fn is_routes_diff(words: &[String]) -> bool {
     let mut words = words.iter();
@@ -67,10 +72,7 @@ fn begin(words: Vec<String>, console: &Console) -> Result<ExitCode, Failure> {
         Wanted::Run => {}
         Wanted::Version => return print(&cli::version()),
         Wanted::Script(shell) => return print(&complete::script(shell, "amtool")),
-        Wanted::Words(words) => {
-            let found = complete::candidates(&root, &words, walk::default_command);
-            return print(&found);
-        }
+        Wanted::Words(words) => return print(&completions(&words)),
         Wanted::Manual(path) => return print(&man::page("amtool", root, &path)),
         Wanted::Help(path) => return print(&cli::help(&mut root, &path)),
     }

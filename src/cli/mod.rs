@@ -9,7 +9,7 @@ mod node;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgAction, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use tocsin_service::mistake::nearest;
 
 use crate::complete::{self, Shell};
@@ -61,6 +61,8 @@ pub(crate) enum Mode {
     Restore(crate::backup::RestoreFlags),
     /// Import the configuration, flags and state of an installed Alertmanager and HAProxy
     Migrate(Box<crate::migrate::Flags>),
+    /// Write the certificates, secrets and settings of a secure cluster, for tocsin-setup --site
+    Site(crate::site::Flags),
     /// Create cluster secrets and password hashes
     #[command(subcommand)]
     Secret(SecretCommand),
@@ -152,6 +154,15 @@ pub(crate) fn why_refused(flag: &str) -> Option<String> {
     }
 }
 
+/// Whether a node's flag, named without dashes, can have several values.
+pub(crate) fn is_repeatable(name: &str) -> bool {
+    let command = Cli::command();
+    let mut flags = command.find_subcommand("node").into_iter().flat_map(Command::get_arguments);
+
+    flags
+        .any(|flag| flag.get_long() == Some(name) && matches!(flag.get_action(), ArgAction::Append))
+}
+
 /// The name under which the binary was called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Called {
@@ -190,6 +201,9 @@ fn completion(command: &mut Command, called: Called, words: &[OsString]) -> Opti
             let given: Vec<String> =
                 words[at + 1..].iter().map(|word| (*word).to_owned()).collect();
             let root = match called {
+                Called::Tocsin if given.len() > 1 && given[0] == "amtool" => {
+                    return Some(crate::amtool::completions(&given[1..]));
+                }
                 Called::Tocsin => &*command,
                 Called::Alertmanager => command.find_subcommand("node")?,
             };
@@ -522,5 +536,20 @@ mod tests {
                 .listen,
             ""
         );
+    }
+
+    #[test]
+    fn amtools_commands_and_flags_are_completed() {
+        for (line, expected) in [
+            ("amto", "amtool\n"),
+            ("amtool sil", "silence\n"),
+            ("amtool alert ex", "explain\n"),
+            ("amtool silence add --comm", "--comment\n"),
+        ] {
+            let words = ["tocsin", "--completion-bash"].into_iter().chain(line.split(' '));
+            let Err(Refusal::Text(found)) = parse(words.map(OsString::from)) else { panic!() };
+
+            assert_eq!(found, expected);
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Merges the options of a run into the node's flags. Omitted options keep their values.
 
+use tocsin_core::fallback::FallbackRule;
 use tocsin_node::options::listed_peers;
 use tocsin_service::optional;
 
@@ -13,6 +14,7 @@ pub(super) const SECRET_PATH: &str = "/etc/tocsin/cluster.secret";
 const WEB: &str = "web.listen-address";
 const CLUSTER: &str = "cluster.listen-address";
 const ADVERTISE: &str = "cluster.advertise-address";
+const FALLBACK: &str = "notify.fallback";
 const NAME: &str = "cluster.peer-name";
 const PEER: &str = "cluster.peer";
 const SECRET: &str = "cluster.secret-file";
@@ -151,7 +153,12 @@ impl Wanted {
         }
 
         flags.retain(|flag| !IDENTITY.contains(&flag.name()));
-        flags.retain(|flag| added.iter().all(|new| new.name() != flag.name()));
+        for old in flags.extract_if(.., |old| added.iter().any(|new| replaces(new, old))) {
+            let is_repeated = added.iter().any(|new| new.as_one_word() == old.as_one_word());
+            if !is_repeated && cli::is_repeatable(old.name()) {
+                warn(&format!("{} is dropped; to keep it, repeat it after --", old.as_one_word()));
+            }
+        }
 
         // An `@FILE` may be relative to the service's directory, so only the check reads it.
         for flag in flags.iter().filter(|flag| !flag.name().starts_with('@')) {
@@ -163,6 +170,13 @@ impl Wanted {
         flags.extend(added);
         Ok(flags)
     }
+}
+
+/// A rule for a fallback replaces only the rule for the same receiver.
+fn replaces(new: &Flag, old: &Flag) -> bool {
+    let receiver = |flag: &Flag| Some(flag.value()?.parse::<FallbackRule>().ok()?.receiver);
+
+    new.name() == old.name() && (new.name() != FALLBACK || receiver(new) == receiver(old))
 }
 
 /// The last value of a flag, unless that is empty.

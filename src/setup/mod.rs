@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::service::Service;
 use crate::service::flags_file::FlagsFile;
+use crate::site;
 
 type Result<T> = std::result::Result<T, String>;
 
@@ -37,6 +38,13 @@ pub(crate) enum Command {
     },
     /// Print the node's flags file with these options, and with the flags on standard input
     Merge(merge::Wanted),
+    /// Print an access file with the tokens of a site's hosts
+    Tokens {
+        /// The access file
+        access: std::path::PathBuf,
+        /// The file `tokens` of a host's folder
+        tokens: std::path::PathBuf,
+    },
     /// Run --config.check with a service's flags and variables
     Check(check::Check),
     /// Print the sources for which a port needs a firewall rule: addresses, networks or `any`
@@ -52,6 +60,9 @@ pub(crate) fn run(command: &Command) -> ExitCode {
         Command::Ports(service) => service.ports().and_then(print),
         Command::Backends { file } => inspect::with_backends(file).and_then(print),
         Command::Merge(wanted) => wanted.file().and_then(print),
+        Command::Tokens { access, tokens } => {
+            site::tokens::added_to(access, tokens).and_then(print)
+        }
         Command::Check(check) => check.run(),
         Command::Firewall(query) => query.answer().and_then(print),
         Command::Verify(service) => service.verify(),

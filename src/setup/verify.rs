@@ -1,13 +1,15 @@
 //! Verifies a service that answers: its readiness, its peers or servers, and a test alert.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
+use tocsin_service::health::{self, Code, Report};
 use url::{Position, Url};
 
 use super::{Result, note, test_alert, wait_until, warn};
-use crate::amtool::client::Client;
+use crate::amtool::client::{self, Client};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The column `status` of the stats dashboard's CSV.
@@ -36,6 +38,12 @@ pub(crate) struct Running {
     /// Send a silenced alert, and look for the alert on every node
     #[arg(long)]
     test_alert: bool,
+    /// The host's login, for all URLs with TLS
+    #[arg(long, value_name = "FILE")]
+    login: Option<PathBuf>,
+    /// Fail if a peer has another cluster secret
+    #[arg(long)]
+    same_secret: bool,
 }
 
 impl Running {
@@ -45,7 +53,7 @@ impl Running {
     }
 
     async fn run(&self) -> Result<()> {
-        let service = connect(&self.url)?;
+        let service = self.connect(&self.url, true)?;
         let timeout = Duration::from_secs(self.timeout);
 
         if !matches!(service.page_status("/-/healthy").await, Ok(200)) {
@@ -59,7 +67,7 @@ impl Running {
         if self.role == "node" {
             self.verify_node(&service, timeout).await?;
         } else if let Some(page) = &self.stats {
-            verify_servers(page, timeout).await?;
+            self.verify_servers(page, timeout).await?;
         }
 
         if self.test_alert {
@@ -94,51 +102,85 @@ impl Running {
                 ));
             }
         }
+
+        if self.same_secret && is_untrusted(node).await {
+            return Err("a peer has another cluster secret; after a rotation, copy the nodes' \
+                        cluster.secret into the site, and run `tocsin site` again"
+                .into());
+        }
         Ok(())
+    }
+
+    /// Without a login, hosts are asked by address, so their certificates need not fit. The
+    /// server name in a login is that of this host.
+    fn connect(&self, url: &str, is_this_host: bool) -> Result<Client> {
+        let client = match self.login.as_ref().filter(|_| url.starts_with("https:")) {
+            Some(file) => {
+                let mut config = client::load(file)?;
+                config.proxy.from_environment = false;
+                if !is_this_host {
+                    config.tls.server_name.clear();
+                }
+                Client::with_config(url, &config)?
+            }
+            None => Client::anonymous(url)?,
+        };
+
+        Ok(client.with_timeout(REQUEST_TIMEOUT))
     }
 
     /// All nodes are asked at once, because a firewall lets each absent node time out.
     async fn responding_nodes(&self) -> Vec<Client> {
         let probes = self.nodes.iter().map(async |url| {
-            let node = connect(url).ok()?.with_served_scheme().await?;
+            let mut node = self.connect(url, false).ok()?;
+            if self.login.is_none() {
+                node = node.with_served_scheme().await?;
+            }
             node.page("/-/healthy").await.is_ok().then_some(node)
         });
 
         join_all(probes).await.into_iter().flatten().collect()
     }
+
+    async fn verify_servers(&self, page: &str, timeout: Duration) -> Result<()> {
+        let url = Url::parse(page).map_err(|error| format!("--stats: {error}"))?;
+        let stats = self.connect(&url[..Position::BeforePath], true)?;
+        let path = format!("{};csv", &url[Position::BeforePath..]);
+
+        let mut table = String::new();
+        wait_until(timeout, async || {
+            table = stats.page(&path).await.unwrap_or_default();
+            !table.is_empty() && unconfirmed_servers(&table).all(|server| !server.is_checked)
+        })
+        .await;
+
+        if table.is_empty() {
+            warn(&format!(
+                "the stats dashboard does not respond at {page}, so the nodes were not checked"
+            ));
+        } else if unconfirmed_servers(&table).next().is_none() {
+            note("all nodes are up");
+        }
+
+        for UnconfirmedServer { name, is_checked } in unconfirmed_servers(&table) {
+            if is_checked {
+                warn(&format!(
+                    "{name} has not passed its health check; check that the node is running and that \
+                 its firewall allows connections from this host"
+                ));
+            } else {
+                warn(&format!("{name} has no health check, so its state is unknown"));
+            }
+        }
+        Ok(())
+    }
 }
 
-async fn verify_servers(page: &str, timeout: Duration) -> Result<()> {
-    let url = Url::parse(page).map_err(|error| format!("--stats: {error}"))?;
-    let stats = connect(&url[..Position::BeforePath])?;
-    let path = format!("{};csv", &url[Position::BeforePath..]);
+async fn is_untrusted(node: &Client) -> bool {
+    let text = node.page(health::PATH).await.unwrap_or_default();
+    let report = serde_json::from_str::<Report>(&text);
 
-    let mut table = String::new();
-    wait_until(timeout, async || {
-        table = stats.page(&path).await.unwrap_or_default();
-        !table.is_empty() && unconfirmed_servers(&table).all(|server| !server.is_checked)
-    })
-    .await;
-
-    if table.is_empty() {
-        warn(&format!(
-            "the stats dashboard does not respond at {page}, so the nodes were not checked"
-        ));
-    } else if unconfirmed_servers(&table).next().is_none() {
-        note("all nodes are up");
-    }
-
-    for UnconfirmedServer { name, is_checked } in unconfirmed_servers(&table) {
-        if is_checked {
-            warn(&format!(
-                "{name} has not passed its health check; check that the node is running and that \
-                 its firewall allows connections from this host"
-            ));
-        } else {
-            warn(&format!("{name} has no health check, so its state is unknown"));
-        }
-    }
-    Ok(())
+    report.is_ok_and(|report| report.findings.iter().any(|one| one.is(Code::PeerUntrusted)))
 }
 
 struct UnconfirmedServer<'a> {
@@ -158,9 +200,4 @@ fn unconfirmed_servers(table: &str) -> impl Iterator<Item = UnconfirmedServer<'_
         (is_server && !is_confirmed)
             .then(|| UnconfirmedServer { name: row[1], is_checked: !check.is_empty() })
     })
-}
-
-/// Hosts are asked by address, so their certificates need not fit; nothing secret is sent.
-fn connect(url: &str) -> Result<Client> {
-    Ok(Client::anonymous(url)?.with_timeout(REQUEST_TIMEOUT))
 }

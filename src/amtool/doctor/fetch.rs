@@ -10,7 +10,7 @@ use tocsin_node::config_reader::http::HttpConfig;
 use tocsin_service::health::{self, Code, Finding, Report};
 use url::Url;
 
-use crate::amtool::client::{self, base, build, by_default, is_refused, load};
+use crate::amtool::client::{base, build, by_default, is_refused, load};
 use crate::amtool::failure::Failure;
 use crate::amtool::local;
 use crate::service::settings::Purpose;
@@ -41,7 +41,7 @@ pub(super) async fn diagnose(
     timeout: Duration,
 ) -> Result<Diagnosis, Failure> {
     let Some(address) = address else {
-        return on_this_host(&local::config(config_file)?, timeout).await;
+        return on_this_host(config_file, timeout).await;
     };
 
     let config = config_file.map(load).transpose()?.unwrap_or_else(by_default);
@@ -55,18 +55,16 @@ pub(super) async fn diagnose(
 
 /// The first useful local report, or else the most informative failure. The stats port comes
 /// first, because a balancer knows more than a node.
-async fn on_this_host(config: &HttpConfig, timeout: Duration) -> Result<Diagnosis, Failure> {
-    let fetcher = Fetcher::new(config, timeout)?;
+async fn on_this_host(config_file: Option<&Path>, timeout: Duration) -> Result<Diagnosis, Failure> {
     let addresses = [Purpose::Stats, Purpose::Api].map(|it| local::urls(Path::new("/"), it));
     let mut unknown = None;
     let mut failure = None;
 
     for address in addresses.concat() {
-        let server = client::Client::with_config(&address, config)?;
-        let Some(server) = server.with_served_scheme().await else { continue };
+        let Some((server, config)) = local::connect(&address, config_file).await? else { continue };
 
         let url = server_url(&server.address())?;
-        match fetcher.at(&url).await {
+        match Fetcher::new(&config, timeout)?.at(&url).await {
             Ok(found) if knows_nothing(&found.report) => unknown = Some(found),
             Ok(found) => return Ok(found),
             Err(miss) => failure = Some(miss.explain(&url)),

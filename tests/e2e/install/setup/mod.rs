@@ -4,6 +4,7 @@
 mod decisions;
 mod first_release;
 mod roles;
+mod site;
 
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};

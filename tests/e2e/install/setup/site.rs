@@ -1,0 +1,226 @@
+//! `tocsin site`, and `tocsin-setup --site` on one of its hosts.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+
+use super::{CONFIG_FILE, FLAGS_FILE, Host, text};
+use crate::harness::node::Node;
+use crate::harness::tocsin::tocsin;
+
+const HOSTS: &str = "--nodes 203.0.113.10,203.0.113.11 --balancers 203.0.113.20";
+const OWN_FOLDER: &str = "site/hosts/203.0.113.10";
+
+impl Host {
+    /// A host with the address 203.0.113.10.
+    fn with_site() -> Self {
+        let host = Self::debian();
+        let route = "case $4 in 203.0.113.10) printf 'local ';; esac; echo $4 src 203.0.113.10";
+        host.stub("ip", &format!("#!/bin/sh\n{route}\n"));
+
+        host.site(&format!("site {HOSTS}"), 0);
+        host
+    }
+
+    /// Runs `tocsin site`, and returns its output.
+    #[track_caller]
+    fn site(&self, words: &str, code: i32) -> String {
+        let mut command = tocsin();
+        command.current_dir(self.path("")).arg("site").args(words.split(' '));
+        let output = command.output().expect("the binary runs");
+
+        assert_eq!(output.status.code(), Some(code), "{}", text(&output));
+        text(&output)
+    }
+
+    fn site_file(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).expect("written")
+    }
+
+    #[track_caller]
+    fn install_site(&self) -> String {
+        self.succeeds(&["node", "--site", &self.path(OWN_FOLDER).display().to_string()])
+    }
+}
+
+#[test]
+fn each_host_gets_its_own_key_and_only_what_its_role_needs() {
+    let host = Host::with_site();
+    let [node, other, balancer] = [10, 11, 20].map(|last| format!("site/hosts/203.0.113.{last}"));
+    let file = |folder: &str, name: &str| host.site_file(&format!("{folder}/{name}"));
+
+    for name in ["tocsin.key", "host.token"] {
+        assert_ne!(file(&node, name), file(&other, name));
+    }
+    for folder in [&node, &balancer] {
+        let files = fs::read_dir(host.path(folder)).unwrap().map(|entry| entry.unwrap().path());
+        let all = String::from_iter(files.map(|path| fs::read_to_string(path).unwrap()));
+
+        for secret in ["ca.key", "admin.password", "prometheus/tocsin.password"] {
+            assert!(!all.contains(file("site", secret).trim()), "{folder} has {secret}");
+        }
+        assert_eq!(all.contains(&file("site", "cluster.secret")), *folder == node);
+    }
+    assert_eq!(host.path("site").metadata().unwrap().mode() & 0o777, 0o700);
+
+    let config = file(&balancer, "lb.yml").replace("/etc/tocsin/", "");
+    fs::write(host.path(&balancer).join("here.yml"), config).unwrap();
+    let mut check = tocsin();
+    check.current_dir(host.path(&balancer)).args([
+        "lb",
+        "--config.check",
+        "--config.file=here.yml",
+    ]);
+    assert!(check.status().unwrap().success());
+}
+
+#[test]
+fn the_certificates_last_two_years_and_the_authority_ten() {
+    let report = Host::with_site().site("site", 0);
+    let year = |line: &str| line.rsplit(' ').next().unwrap()[..4].parse::<i32>().unwrap();
+    let years = Vec::from_iter(report.lines().take(4).map(year));
+
+    assert_eq!(years[1..], [years[0] - 8; 3], "{report}");
+    assert!(crate::harness::from_now(0).starts_with(&(years[1] - 2).to_string()), "{report}");
+}
+
+#[test]
+fn a_node_from_the_site_admits_the_host_token_and_nobody_else() {
+    let host = Host::with_site();
+    host.install_site();
+    assert!(host.read(FLAGS_FILE).contains("--web.external-url=https://203.0.113.20:9093"));
+    assert!(host.install_site().contains("Nothing to change"));
+
+    let installed = |name: &str| host.path("root/etc/tocsin").join(name).display().to_string();
+    let mut node = Node::solo(&[]);
+    for (flag, file) in [
+        ("config.file", "alertmanager.yml"),
+        ("web.config.file", "web.yml"),
+        ("web.access-file", "access.yml"),
+    ] {
+        node.command.arg(format!("--{flag}={}", installed(file)));
+    }
+    node.start();
+    node.wait_line("Listening on");
+
+    let reload = |login: &str| {
+        let mut command = tocsin();
+        command.args(["amtool", "config", "reload", "--http.config.file", login]);
+        command.arg(format!("--alertmanager.url=https://127.0.0.1:{}", node.port));
+        command.output().expect("the binary runs")
+    };
+    let allowed = reload(&installed("host-login.yml"));
+    assert!(allowed.status.success(), "{}", text(&allowed));
+
+    let anonymous = host.put("etc/tocsin/anonymous.yml", "tls_config: {ca_file: ca.crt}");
+    assert!(text(&reload(&anonymous)).contains("401"), "{}", text(&reload(&anonymous)));
+}
+
+#[test]
+fn a_later_setup_replaces_only_certificates_and_peers() {
+    let host = Host::with_site();
+    host.install_site();
+    let access = host.read("etc/tocsin/access.yml").replace("[admin]}", "[admin, ann]}");
+    let edits = [
+        ("etc/tocsin/access.yml", access.clone()),
+        ("etc/tocsin/cluster.secret", "a-rotated-secret-of-more-than-32-bytes\n".to_owned()),
+        ("etc/tocsin/web.yml", host.read("etc/tocsin/web.yml") + "# Mine.\n"),
+        (CONFIG_FILE, host.read(CONFIG_FILE) + "# Mine.\n"),
+    ];
+    edits.iter().for_each(|(file, text)| drop(host.put(file, text)));
+    let kept = ["ca.crt", "tocsin.key", "host.token"].map(|name| format!("etc/tocsin/{name}"));
+    let before = (kept.each_ref().map(|file| host.read(file)), host.read("etc/tocsin/tocsin.crt"));
+
+    host.site("site", 0);
+    assert!(host.install_site().contains("differs from the site's"));
+    assert!(!host.site_file("calls").contains("systemctl restart"));
+    assert_eq!(kept.each_ref().map(|file| host.read(file)), before.0);
+    assert_ne!(host.read("etc/tocsin/tocsin.crt"), before.1);
+    edits.iter().for_each(|(file, text)| assert_eq!(host.read(file), *text));
+
+    host.site("site --nodes 203.0.113.12", 0);
+    host.install_site();
+    assert!(host.read(FLAGS_FILE).contains("--cluster.peer=203.0.113.12:9094"));
+    let now = host.read("etc/tocsin/access.yml");
+    let old_lines = now.lines().filter(|line| !line.contains("host-203.0.113.12"));
+    assert_eq!(Vec::from_iter(old_lines), Vec::from_iter(access.lines()));
+    assert_eq!(now.matches("host-203.0.113.12").count(), 2);
+}
+
+#[test]
+fn the_folder_of_another_host_or_role_is_refused() {
+    let host = Host::with_site();
+    let folder = |name: &str| host.path(name).display().to_string();
+
+    host.ends_with(&["node", "--site", &folder("site")], 1, "is not a host's folder");
+    host.ends_with(&["node", "--site", &folder("site/hosts/203.0.113.11")], 1, "another host");
+    host.ends_with(&["lb", "--site", &folder(OWN_FOLDER)], 1, "does not give this host the role");
+
+    host.put(FLAGS_FILE, "ARGS=--web.config.file=mine.yml\n");
+    host.ends_with(&["node", "--site", &folder(OWN_FOLDER)], 1, "TLS or logins of its own");
+}
+
+#[test]
+fn a_site_takes_the_certificates_of_its_own_authority() {
+    let host = Host::with_site();
+    fs::create_dir(host.path("issued")).unwrap();
+    for (from, to) in [
+        ("ca.crt", "ca.crt"),
+        ("tocsin.crt", "203.0.113.10.crt"),
+        ("tocsin.key", "203.0.113.10.key"),
+    ] {
+        fs::copy(host.path(OWN_FOLDER).join(from), host.path("issued").join(to)).unwrap();
+    }
+
+    let unnamed = host.site("own --nodes 203.0.113.10=db.example --certificates issued", 1);
+    assert!(unnamed.contains("db.example") && !host.path("own").exists(), "{unnamed}");
+
+    host.site("own --nodes 203.0.113.10 --certificates issued", 0);
+    host.site("own", 0);
+    assert!(!host.path("own/ca.key").exists());
+    assert_eq!(
+        host.site_file("own/hosts/203.0.113.10/tocsin.crt"),
+        host.site_file("issued/203.0.113.10.crt")
+    );
+    assert!(host.site("own --nodes 203.0.113.11", 1).contains("supply one with --certificates"));
+}
+
+#[test]
+fn bad_input_changes_no_site() {
+    let host = Host::with_site();
+    let before = host.site_file("site/site.yml");
+
+    assert!(host.site("site --nodes node3:9093", 1).contains("without a port"));
+    assert!(host.site("site --nodes ../node3", 1).contains("neither a host name"));
+    assert!(host.site("new --balancers lb1", 1).contains("the site has no node"));
+    assert!(host.site("root --nodes node1", 1).contains("has other files"));
+    assert_eq!(host.site_file("site/site.yml"), before);
+}
+
+#[test]
+fn a_first_setup_with_logins_and_peers_demands_a_secret() {
+    let host = Host::debian();
+    host.put("etc/tocsin/access.yml", "grants: [{roles: [viewer], anonymous: true}]");
+    let secret = host.put("secret", "a-secret-that-has-more-than-32-bytes\n");
+    let peers = ["--cluster-peers", "203.0.113.11"];
+    let logins = ["--", "--web.access-file=/etc/tocsin/access.yml"];
+
+    host.ends_with(&[&peers[..], &logins].concat(), 1, "a cluster with logins needs a secret");
+    assert!(!host.path("active").exists());
+    host.succeeds(&[&peers[..], &["--cluster-secret-file", &secret], &logins].concat());
+}
+
+#[test]
+fn a_later_fallback_replaces_only_its_receiver_and_other_dropped_values_are_named() {
+    let host = Host::debian();
+    let receiver = |name| format!("{{name: {name}, webhook_configs: [{{url: 'http://{name}/'}}]}}");
+    let receivers = ["a", "b", "c"].map(receiver).join(", ");
+    host.put(CONFIG_FILE, &format!("route: {{receiver: a}}\nreceivers: [{receivers}]\n"));
+    let deny = "--receivers.deny-cidr=10.0.0.0/8";
+    host.succeeds(&["--", "--notify.fallback=a=b", "--notify.fallback=b=a", deny]);
+
+    let said = host.succeeds(&["--", "--notify.fallback=b=c", "--receivers.deny-cidr=fc00::/7"]);
+
+    let flags = host.read(FLAGS_FILE);
+    assert!(flags.contains(" --notify.fallback=a=b --notify.fallback=b=c --receivers"), "{flags}");
+    assert!(said.contains(&format!("{deny} is dropped")), "{said}");
+}
