@@ -6,20 +6,27 @@ use crate::unit;
 /// The flags that describe a host, by the beginnings of their names. A backup has no `@FILE`.
 const OF_THE_HOST: [&str; 6] =
     ["cluster.", "config.file", "storage.path", "web.listen-address", "web.systemd-socket", "@"];
+/// The flags that name addresses, and are restored only to a host that lacks them.
+const KEPT_IF_SET: [&str; 2] = ["web.external-url", "web.allowed-hosts"];
 
 /// The present flags file, with the flags and variables of the saved one. The host keeps the flags
 /// that describe it, and whatever the saved file does not set. `None` if nothing changes.
 pub(super) fn merged(present: &str, saved: &str) -> Option<String> {
+    let present_variables = unit::variables(present);
+    let present_flags = Flag::list_in(&present_variables);
+    let is_kept = |name: &str| {
+        OF_THE_HOST.iter().any(|prefix| name.starts_with(prefix))
+            || (KEPT_IF_SET.contains(&name) && present_flags.iter().any(|it| it.name() == name))
+    };
+
     let mut variables = unit::variables(saved);
     let mut restored = Flag::list_in(&variables);
-    restored.retain(|flag| !OF_THE_HOST.iter().any(|prefix| flag.name().starts_with(prefix)));
-
-    let present_variables = unit::variables(present);
+    restored.retain(|flag| !is_kept(flag.name()));
     variables.retain(|name, value| {
         name != ARGS && !name.starts_with("TOCSIN_") && present_variables.get(name) != Some(value)
     });
 
-    let (replaced, mut flags): (Vec<_>, Vec<_>) = Flag::list_in(&present_variables)
+    let (replaced, mut flags): (Vec<_>, Vec<_>) = present_flags
         .into_iter()
         .partition(|flag| restored.iter().any(|other| other.name() == flag.name()));
     if replaced == restored && variables.is_empty() {
@@ -50,5 +57,6 @@ mod tests {
              --log.level debug --web.config.file=web.yml\"\n"
         );
         assert_eq!(merged(&merged_once, saved), None);
+        assert_eq!(merged("ARGS=--web.external-url=new", "ARGS=--web.external-url=old"), None);
     }
 }

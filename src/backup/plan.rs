@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use tocsin_node::backup::{self, is_record_file};
 use tocsin_service::optional;
+use tocsin_service::pem::Pem;
 
 use super::archive::{Backup, Files};
 use super::flags;
@@ -29,6 +30,7 @@ pub(super) struct Plan {
     pub unchanged: Vec<PathBuf>,
     /// The host's own certificates and keys, which differ from those in the archive.
     pub kept: Vec<PathBuf>,
+    pub has_flags: bool,
     /// Whether the node must not start without logins.
     pub needs_logins: bool,
     /// The present data, which is moved away.
@@ -48,13 +50,13 @@ impl Plan {
         }
 
         plan.needs_logins = backup.manifest.requires_logins;
-        let merged_flags = plan.add_flags(backup, site)?;
+        plan.add_flags(backup, site)?;
 
-        for (original, content) in backup.files.iter().filter(|file| Some(file.0) != merged_flags) {
+        for (original, content) in &backup.files {
             let target = target(original, &backup.manifest.config_file, site);
             if holds(&target, content) {
                 plan.unchanged.push(target);
-            } else if is_pem(content) && is_permitted(&target, site) && target.is_file() {
+            } else if is_pem(content) && is_permitted(&target, site) && is_valid_pem(&target) {
                 plan.set_aside.insert(original.clone(), content.clone());
                 plan.kept.push(target);
             } else if is_permitted(&target, site) {
@@ -72,23 +74,17 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Restores the service's flags, and returns the path of the archive's file that has them. The
-    /// unit reads two files, and the later one wins.
-    fn add_flags<'a>(
-        &mut self,
-        backup: &'a Backup,
-        site: &Site,
-    ) -> Result<Option<&'a PathBuf>, String> {
+    /// Restores the service's flags. The unit reads two files, and the later one wins.
+    fn add_flags(&mut self, backup: &Backup, site: &Site) -> Result<(), String> {
         let saved = backup.files.iter().rfind(|(path, _)| is_flags_file(path));
         let target = site.service_files.iter().rfind(|path| is_flags_file(path));
-        let Some(((original, saved), target)) = saved.zip(target) else { return Ok(None) };
+        let Some(((_, saved), target)) = saved.zip(target) else { return Ok(()) };
 
         let present = optional::read_lossy(target)?.unwrap_or_default();
-        match flags::merged(&present, &String::from_utf8_lossy(saved)) {
-            Some(text) => drop(self.install.insert(target.clone(), text.into_bytes())),
-            None => self.unchanged.push(target.clone()),
-        }
-        Ok(Some(original))
+        let merged = flags::merged(&present, &String::from_utf8_lossy(saved));
+        self.install.extend(merged.map(|text| (target.clone(), text.into_bytes())));
+        self.has_flags = true;
+        Ok(())
     }
 
     /// The files of `install` that hold a certificate or a private key in PEM format.
@@ -118,6 +114,10 @@ impl Plan {
 /// A block that is embedded in YAML is indented, so a configuration file does not count.
 fn is_pem(content: &[u8]) -> bool {
     content.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-----BEGIN "))
+}
+
+fn is_valid_pem(path: &Path) -> bool {
+    Pem::read(path).is_ok_and(|pem| pem.certificates().is_ok() || pem.key().is_ok())
 }
 
 /// Whether a file belongs to the service, rather than to the node's configuration.

@@ -178,12 +178,17 @@ fn next_steps(plan: &Plan, site: &Site) -> String {
     );
 
     let mut steps = Vec::new();
-    let is_handled = |file| plan.install.contains_key(file) || plan.unchanged.contains(file);
-    if !site.service_files.iter().any(is_handled) {
+    if !plan.has_flags {
         steps.push(
             "Flags were not restored. Set the previous flags, such as --web.access-file and \
              --notify.fallback.",
         );
+    }
+    let beside_config = |name| site.config_file().with_file_name(name);
+    if plan.install.contains_key(&beside_config("access.yml"))
+        && beside_config("host.token").exists()
+    {
+        steps.push("Repeat `tocsin-setup node --site`, which adds the tokens of newer hosts.");
     }
     if !certificates.is_empty() {
         steps.push(&certificate_step);

@@ -9,6 +9,7 @@ use tocsin_service::yaml::Value;
 use super::files;
 use super::found::{self, Found};
 use super::target::Target;
+use crate::unit;
 
 const CONFIG: &str = "/etc/tocsin/alertmanager.yml";
 const BALANCER_CONFIG: &str = "/etc/tocsin/lb.yml";
@@ -19,11 +20,13 @@ pub(super) fn list(found: &Found, target: &Target) -> Result<Vec<String>, String
     if let Some(old_config) = &found.config {
         let text =
             optional::read_lossy(&target.below_root(&target.environment_file("tocsin-node")));
-        let flags = found::flags_in(&text?.unwrap_or_default());
+        let text = text?.unwrap_or_default();
+        let flags = found::flags_in(&text);
 
         dropped.extend(protections(found, target, &flags)?);
         dropped.extend(changed_files(old_config, found, target)?);
         dropped.extend(added_flags(found, &flags));
+        dropped.extend(added_variables(found, &text));
     }
 
     if target.was_edited(BALANCER_CONFIG)? {
@@ -77,4 +80,12 @@ fn added_flags(found: &Found, flags: &[String]) -> Option<String> {
     let names = flags.iter().filter(is_added).filter_map(|flag| flag.split('=').next());
     let names = Vec::from_iter(BTreeSet::from_iter(names));
     (!names.is_empty()).then(|| format!("the flags {}", names.join(", ")))
+}
+
+fn added_variables(found: &Found, flags_file: &str) -> Option<String> {
+    let mut variables = unit::variables(flags_file);
+    variables.retain(|name, value| name != "ARGS" && found.variables.get(name) != Some(value));
+
+    let names = Vec::from_iter(variables.into_keys());
+    (!names.is_empty()).then(|| format!("the variables {}", names.join(", ")))
 }

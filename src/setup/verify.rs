@@ -103,7 +103,8 @@ impl Running {
             }
         }
 
-        if self.same_secret && is_untrusted(node).await {
+        // Peers also report the handshakes of an earlier attempt.
+        if self.same_secret && members.len() <= 1 && is_untrusted(node).await {
             return Err("a peer has another cluster secret; after a rotation, copy the nodes' \
                         cluster.secret into the site, and run `tocsin site` again"
                 .into());

@@ -147,10 +147,13 @@ impl Hosts {
 
     /// Where Prometheus sends its alerts.
     pub(super) fn targets(&self) -> Vec<String> {
-        let Some(balancer) = self.balancers.first() else { return self.node_addresses() };
-        let address = self.shared.first().map_or(balancer.name(), String::as_str);
+        let at = |address, balancer| with_port(address, self.balancer_port(balancer));
 
-        vec![with_port(address, self.balancer_port(balancer))]
+        match (self.balancers.first(), self.shared.first()) {
+            (None, _) => self.node_addresses(),
+            (Some(balancer), Some(shared)) => vec![at(shared, balancer)],
+            (Some(_), None) => self.balancers.iter().map(|one| at(one.name(), one)).collect(),
+        }
     }
 
     pub(super) fn node_addresses(&self) -> Vec<String> {

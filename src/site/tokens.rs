@@ -14,7 +14,9 @@ pub(crate) fn added_to(access: &Path, tokens: &Path) -> Result<String> {
     let mut editor = Editor { text: read(access)? };
 
     for (name, hash) in read(tokens)?.lines().filter_map(|line| line.split_once(' ')) {
-        if editor.get(&format!("tokens/{name}")).is_none() {
+        if let Some(present) = editor.get(&format!("tokens/{name}")) {
+            warn_if_other(name, &present, hash);
+        } else {
             add(&mut editor, name, hash).ok_or_else(|| {
                 format!(
                     "{}: cannot add `{name}: {hash}` to tokens; edit the file",
@@ -24,6 +26,15 @@ pub(crate) fn added_to(access: &Path, tokens: &Path) -> Result<String> {
         }
     }
     Ok(editor.text)
+}
+
+fn warn_if_other(name: &str, present: &str, hash: &str) {
+    if !present.contains(hash) {
+        crate::say(&format!(
+            "      warning: the token {name} stays, and differs from the site's; if that host has \
+             the site's token, write {hash} in /etc/tocsin/access.yml\n"
+        ));
+    }
 }
 
 fn add(editor: &mut Editor, name: &str, hash: &str) -> Option<()> {

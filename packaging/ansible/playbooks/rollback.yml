@@ -38,7 +38,8 @@
         success_msg: "The rollback drops: {{ tocsin_dropped | join('; ') or 'nothing' }}."
       vars:
         tocsin_dropped: >-
-          {{ tocsin_differences.stdout | default('') | regex_findall('(?m)^dropped=(.*)$') }}
+          {{ tocsin_differences.stdout | default('') | regex_findall('(?m)^dropped=(.*)$')
+          + (['unknown changes, because the check has failed'] if tocsin_differences.rc else []) }}
 
     # A fault in this check must not prevent the rollback.
     - name: Note the balancers' addresses # noqa: ignore-errors

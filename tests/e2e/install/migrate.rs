@@ -614,7 +614,10 @@ fn a_rollback_learns_what_it_would_drop() {
     assert_eq!(dropped(), [""; 0]);
 
     host.put("etc/tocsin/web.yml", &format!("{USERS}tls_server_config: {{cert_file: a}}\n"));
-    host.put("etc/default/tocsin-node", "ARGS=--web.config.file=web.yml --notify.fallback=a=b\n");
+    host.put(
+        "etc/default/tocsin-node",
+        "ARGS=--web.config.file=web.yml --notify.fallback=a=b\nNO_PROXY=db\n",
+    );
     for file in ["alertmanager.yml", "mine/one.tmpl", "lb.yml"] {
         host.put(&format!("etc/tocsin/{file}"), "# Changed.\n");
     }
@@ -627,6 +630,7 @@ fn a_rollback_learns_what_it_would_drop() {
             "the changes to /etc/tocsin/alertmanager.yml",
             "the changes to /etc/tocsin/mine/one.tmpl",
             "the flags --notify.fallback",
+            "the variables NO_PROXY",
             "the changes to /etc/tocsin/lb.yml, including any TLS and passwords",
         ]
     );

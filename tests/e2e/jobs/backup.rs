@@ -111,7 +111,7 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
 
 #[test]
 fn a_restored_node_keeps_its_logins_and_its_own_certificate() {
-    let pem = |name| format!("-----BEGIN CERTIFICATE-----\n{name}\n");
+    let pem = |name| format!("-----BEGIN CERTIFICATE-----\n{name}=\n-----END CERTIFICATE-----\n");
     let config = "route: {receiver: a}\nreceivers: [{name: a}]\ntemplates: [node.crt]\n";
     let access_flag = "--web.access-file=etc/tocsin/access.yml";
     let mut old = packaged_host();
@@ -127,6 +127,10 @@ fn a_restored_node_keeps_its_logins_and_its_own_certificate() {
     run(on(&new, "restore").arg(path(&old, "b.tgz")), 0, "Kept this host's own");
     assert_eq!(shell(&new, "cat etc/tocsin/node.crt"), pem("new"));
     assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"--web.access-file=access.yml\"\n");
+
+    new.write("etc/tocsin/node.crt", &pem("new")[..30]);
+    run(on(&new, "restore --force").arg(path(&old, "b.tgz")), 0, "Restored");
+    assert_eq!(shell(&new, "cat etc/tocsin/node.crt"), pem("old"), "a damaged file is repaired");
 
     // This command ignores the service's flags, as that of a container does.
     new.start();

@@ -21,6 +21,8 @@ use crate::base::lock::lock;
 
 /// Interval of name lookups.
 pub(crate) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
+/// How long a name may still resolve to the address of a deleted pod. Clusters cache for 30 s.
+const STALE_FOR: Duration = Duration::from_secs(35);
 
 #[derive(Default)]
 pub(crate) struct Addresses(Mutex<BTreeMap<SocketAddr, Entry>>);
@@ -39,6 +41,8 @@ struct Entry {
     answered_by: Option<String>,
     /// The member that has the address, as far as this node knows.
     member: Option<String>,
+    /// Since when another node has answered in place of `member`.
+    replaced_since: Option<Duration>,
     /// The certificate that was last presented there.
     certificate: Option<CertificateDigest>,
     /// Ends the dialer's pause.
@@ -107,7 +111,8 @@ impl Addresses {
                 // The address may have gone to another pod since it was last listed.
                 entry.answered_by.take_if(|_| matches!(entry.state, DialState::Failing(_)));
             }
-            if entry.listed_by.insert(peer.to_owned()) {
+            let is_confirmed = entry.replaced_since.take_if(|at| *at + STALE_FOR <= now).is_some();
+            if entry.listed_by.insert(peer.to_owned()) || is_confirmed {
                 entry.member = None;
             }
             new += u64::from(entry.listed_at.replace(now).is_none());
@@ -136,6 +141,11 @@ impl Addresses {
             accepts_seed: !entry.listed_by.is_empty()
                 && entry.listed_at.is_some_and(|at| now < at + RESOLVE_EVERY * 2),
         })
+    }
+
+    /// Another node than the expected one has answered.
+    pub(crate) fn note_replaced(&self, address: SocketAddr, now: Duration) {
+        self.change(address, |entry| entry.replaced_since = entry.replaced_since.or(Some(now)));
     }
 
     /// Whether `--cluster.peer` leads to another node on this host.
@@ -194,6 +204,7 @@ impl Addresses {
             entry.leave(&Membership::Retired);
             entry.answered_by = Some(node.to_owned());
             entry.member = Some(node.to_owned());
+            entry.replaced_since = None;
             entry.state = if is_own { DialState::Own } else { DialState::Reached };
         });
     }
@@ -334,6 +345,19 @@ mod tests {
         table.list(&address.to_string(), &[address], NOW);
         table.reach(address, "b", false);
         assert_eq!(table.expected_node(address, NOW).id, "");
+    }
+
+    #[test]
+    fn a_name_that_outlasts_any_cache_confirms_a_successor() {
+        let (table, address) = dialled();
+        table.reach(address, "b", false);
+
+        for (after, expected) in [(Duration::ZERO, "b"), (STALE_FOR / 2, "b"), (STALE_FOR, "")] {
+            table.note_replaced(address, NOW + after);
+            table.list("b:9094", &[address], NOW + after);
+
+            assert_eq!(table.expected_node(address, NOW + after).id, expected);
+        }
     }
 
     #[test]

@@ -3,7 +3,8 @@
 //! - A node that requires logins, and has neither a secret nor certificates, admits only nodes at
 //!   the addresses that it knows.
 //! - An empty node without logins does not join a cluster that requires them.
-//! - A node refuses a connection that was meant for the previous holder of its address.
+//! - A node without credentials refuses a connection that was meant for the previous holder of its
+//!   address.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,14 +46,16 @@ pub(super) fn objection(
     }
 }
 
-/// A successor that has peers of its own dials them, and so needs no exception.
+/// Credentials already tell installations apart. A successor that lists the dialling node dials it,
+/// and so needs no exception.
 fn is_meant(core: &Core, hello: &Hello) -> bool {
     let is_seed = || {
         let members = lock(&core.members);
         members.unresolved().is_none() && !members.addresses.lists_other_node()
     };
 
-    hello.expected_id.is_empty()
+    core.options.trust != Trust::Anyone
+        || hello.expected_id.is_empty()
         || hello.expected_id == core.identity.id
         || (hello.accepts_seed && is_seed())
 }

@@ -215,8 +215,10 @@ fn refused(core: &Core, address: SocketAddr, known: Option<&String>) {
 
 fn rejected(core: &Core, address: SocketAddr, reject: &Reject) {
     count_reject(core, reject.code());
-    if reject.code() == RejectCode::Unlisted {
-        core.net.is_unlisted.store(true, Ordering::Relaxed);
+    match reject.code() {
+        RejectCode::Unlisted => core.net.is_unlisted.store(true, Ordering::Relaxed),
+        RejectCode::OtherNode => core.net.addresses.note_replaced(address, mono::now()),
+        _ => {}
     }
 
     if reject.code() != RejectCode::NameInUse {

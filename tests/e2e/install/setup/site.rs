@@ -157,6 +157,10 @@ fn the_folder_of_another_host_or_role_is_refused() {
 
     host.put(FLAGS_FILE, "ARGS=--web.config.file=mine.yml\n");
     host.ends_with(&["node", "--site", &folder(OWN_FOLDER)], 1, "TLS or logins of its own");
+
+    host.site("site --balancers 203.0.113.10", 0);
+    host.put("etc/tocsin/web.yml", "# The node's.");
+    host.ends_with(&["lb", "--site", &folder(OWN_FOLDER)], 1, "move /etc/tocsin/web.yml away");
 }
 
 #[test]
@@ -182,6 +186,21 @@ fn a_site_takes_the_certificates_of_its_own_authority() {
         host.site_file("issued/203.0.113.10.crt")
     );
     assert!(host.site("own --nodes 203.0.113.11", 1).contains("supply one with --certificates"));
+}
+
+#[test]
+fn prometheus_sends_to_the_shared_address_or_else_to_every_balancer() {
+    let host = Host::with_site();
+
+    for (words, targets) in [
+        ("site --balancers 203.0.113.11", r#"["203.0.113.20:9093", "203.0.113.11:9095"]"#),
+        ("site --address Alerts.example", r#"["alerts.example:9093"]"#),
+    ] {
+        host.site(words, 0);
+        let settings = host.site_file("site/prometheus/prometheus.yml");
+
+        assert!(settings.contains(&format!("- static_configs: [{{targets: {targets}}}]")));
+    }
 }
 
 #[test]
