@@ -255,7 +255,7 @@ pub(super) struct AlertAddFlags {
 /// Which alerts, and for how long.
 #[derive(Debug, Args)]
 pub(super) struct AlertAckFlags {
-    /// Who acknowledges them; by default your login name
+    /// Who acknowledges them; by default your login, or else your Unix account
     #[arg(long, short, value_name = "NAME")]
     pub(super) author: Option<String>,
     /// Comment, such as what is being done
@@ -334,9 +334,12 @@ pub(super) struct AlertHistoryFlags {
     /// Only groups of this receiver
     #[arg(long, short, value_name = "NAME")]
     pub(super) receiver: Option<String>,
-    /// Show this many outages, at most 1000
-    #[arg(long, value_name = "N", default_value_t = 50)]
-    pub(super) limit: usize,
+    /// Write CSV
+    #[arg(long)]
+    pub(super) csv: bool,
+    /// Show this many outages; by default 50, and all in CSV
+    #[arg(long, value_name = "N")]
+    pub(super) limit: Option<usize>,
     /// Skip this many of the latest outages
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) offset: usize,
@@ -387,7 +390,7 @@ Times without an offset are in this machine's zone, or in that of $TZ.")]
 /// What the new silence is.
 #[derive(Debug, Args)]
 pub(super) struct SilenceAddFlags {
-    /// Author; by default your login name
+    /// Author; by default your login, or else your Unix account
     #[arg(long, short, value_name = "NAME")]
     pub(super) author: Option<String>,
     /// Allow a silence without a comment

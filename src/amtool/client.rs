@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tocsin_node::client::{self, Answer, Request, SendError, report};
-use tocsin_node::config_reader::http::{self as http_config, HttpConfig};
+use tocsin_node::config_reader::http::{self as http_config, Auth, HttpConfig, Source};
 use url::{Position, Url};
 
 use super::failure::Failure;
@@ -29,6 +30,8 @@ pub(crate) struct Client {
     base: Url,
     /// Only speaks HTTP without TLS to this one server, and follows no redirect.
     plain: bool,
+    /// The user of `basic_auth` in the file of `--http.config.file`.
+    user: Source,
     /// For each request.
     timeout: Duration,
 }
@@ -54,7 +57,23 @@ impl Client {
 
     pub(crate) fn with_config(address: &str, config: &HttpConfig) -> Result<Self, Failure> {
         let http = Arc::new(build(config)?);
-        Ok(Self { http, base: valid_base(address)?, plain: false, timeout: Duration::MAX })
+        let user = match &config.auth {
+            Auth::Basic { username, .. } => username.clone(),
+            _ => Source::None,
+        };
+
+        Ok(Self { http, base: valid_base(address)?, plain: false, user, timeout: Duration::MAX })
+    }
+
+    /// The name of a login with a password. A token stands for a program or a host, not a person.
+    pub(super) fn user(&self) -> Option<String> {
+        match &self.user {
+            Source::Inline(name) => Some(name.reveal().to_owned()),
+            Source::File(path) => Some(std::fs::read_to_string(path).ok()?.trim().to_owned()),
+            Source::None => {
+                Some(percent_decode_str(self.base.username()).decode_utf8().ok()?.into())
+            }
+        }
     }
 
     /// A client without credentials and proxy, which accepts any certificate.

@@ -3,6 +3,7 @@
 
 mod alert;
 mod arguments;
+mod author;
 mod check_config;
 mod cli;
 pub(crate) mod client;

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::silence::RawMatcher;
+use tocsin_core::timeline::Outcome;
 use tocsin_go::json::encoded;
 
 use super::moment::Moment;
@@ -72,6 +73,8 @@ pub(super) struct Attempt {
     pub(super) node: String,
     pub(super) reason: String,
     pub(super) result: String,
+    #[serde(default, rename = "dryRun")]
+    pub(super) is_dry_run: bool,
     pub(super) text: String,
     pub(super) firing: u32,
     pub(super) resolved: u32,
@@ -94,7 +97,39 @@ pub(super) struct TimelineEvent {
     pub(super) at: Moment,
     #[serde(default)]
     pub(super) expired: bool,
+    #[serde(default)]
+    pub(super) kind: EventKind,
+    /// Of a message.
+    pub(super) outcome: Option<Outcome>,
     pub(super) text: String,
+}
+
+/// The kinds of events that commands look for.
+#[derive(Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum EventKind {
+    Fired,
+    Ended,
+    Muted,
+    Unmuted,
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl Timeline {
+    /// Whether an integration has accepted a message about the alert.
+    pub(super) fn has_delivery(&self) -> bool {
+        self.events.iter().any(|event| event.outcome == Some(Outcome::Delivered))
+    }
+
+    /// Whether the last mute still holds.
+    pub(super) fn is_muted(&self) -> bool {
+        let mut kinds = self.events.iter().rev().map(|event| &event.kind);
+        let last = kinds.find(|kind| matches!(kind, EventKind::Muted | EventKind::Unmuted));
+
+        last == Some(&EventKind::Muted)
+    }
 }
 
 /// A notification that is still to come, of `GET /alerts/upcoming`, which is Tocsin's own.

@@ -151,7 +151,8 @@ async function silenceForms(page, me) {
 
   // The form is sent before the node has computed the end.
   await open();
-  await page.route('**/silences/new', (route) => route.request().isNavigationRequest() && route.fallback());
+  const isSave = (route) => route.request().postData()?.includes('do=save');
+  await page.route('**/silences/new', (route) => isSave(route) && route.fallback());
   await me.press('[name=quick][value="4h"]');
   await me.press('[value=save]');
   assert.equal(await saved('created'), 240);

@@ -66,6 +66,12 @@ pub struct Attempt {
 }
 
 impl Attempt {
+    /// Whether the message was only rendered. The stored text says so.
+    #[must_use]
+    pub fn is_dry_run(&self) -> bool {
+        self.outcome == Outcome::Sent && self.text.starts_with(DRY_RUN)
+    }
+
     fn has_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Retried | Outcome::Failed)
     }

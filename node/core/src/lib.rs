@@ -4,6 +4,7 @@
 
 pub mod alert;
 pub mod consumer;
+pub mod csv;
 pub mod fallback;
 pub mod firing_period;
 pub mod group;

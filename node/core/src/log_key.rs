@@ -6,7 +6,7 @@ use tocsin_go::json::ByteSet;
 use tocsin_go::quote::unquoted;
 
 use crate::label::Labels;
-use crate::nflog::split_integration;
+use crate::nflog::{FALLBACK_PREFIX, split_integration};
 
 /// A key of the notification log: `<route key>:<group labels>:<receiver>/<integration>/<index>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,12 @@ impl<'a> LogKey<'a> {
         let (receiver, integration, index) = split_integration(&key[group..])?;
         let labels = labels(&key[route + 1..group])?;
         Some(Self { group_key: &key[..group], labels, receiver, integration, index })
+    }
+
+    /// Whether the integration is that of the receiver's fallback.
+    #[must_use]
+    pub fn is_fallback(&self) -> bool {
+        self.integration.starts_with(FALLBACK_PREFIX)
     }
 }
 

@@ -84,6 +84,9 @@ pub fn integration_name(kind: &str, index: u32) -> String {
     }
 }
 
+/// Begins the stored kind or name of a fallback's integration.
+pub const FALLBACK_PREFIX: &str = "fallback ";
+
 /// A value that a receiver keeps from one notification to the next.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DataValue {

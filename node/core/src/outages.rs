@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 
 use crate::label::Fingerprint;
 use crate::time::{self, natural};
-use crate::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
+use crate::timeline::{EndCause, Event, EventKind, MutedBy, Notification, Recipient, Timeline};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// An alert that starts later than this after the previous one begins a new outage.
@@ -106,10 +106,10 @@ pub struct Outage {
     pub has_other_names: bool,
     /// Its alerts, each once.
     pub alerts: Vec<Fingerprint>,
-    /// The integrations that were notified of firing alerts.
-    pub notified: BTreeSet<Box<str>>,
-    /// Who has acknowledged alerts.
-    pub owners: BTreeSet<Box<str>>,
+    /// The first firing message of each integration, sorted by integration.
+    pub messages: Vec<(Notification, Timestamp)>,
+    /// Who has acknowledged alerts and when first, sorted by name.
+    pub owners: Vec<(Box<str>, Timestamp)>,
     /// How alerts were muted otherwise, such as `silenced`.
     pub mutes: BTreeSet<&'static str>,
     /// Some of its events are no longer known.
@@ -135,13 +135,24 @@ impl Outage {
             lead: (member.rank, member.alert, member.name.into()),
             has_other_names: false,
             alerts: vec![member.alert],
-            notified: BTreeSet::new(),
-            owners: BTreeSet::new(),
+            messages: Vec::new(),
+            owners: Vec::new(),
             mutes: BTreeSet::new(),
             is_incomplete: false,
             last_start: starts_at,
             is_silenced: false,
         }
+    }
+
+    /// Who was notified of its firing alerts.
+    pub fn notified(&self) -> impl Iterator<Item = &Recipient> + Clone {
+        self.messages.iter().filter_map(|(message, _)| message.notified())
+    }
+
+    /// Whether anybody was notified.
+    #[must_use]
+    pub fn is_notified(&self) -> bool {
+        self.notified().next().is_some()
     }
 
     fn until(&self) -> Timestamp {
@@ -164,14 +175,16 @@ impl Outage {
             && is_close(other, self)
     }
 
-    fn add_mute(&mut self, mute: &MutedBy) {
+    fn add_mute(&mut self, mute: &MutedBy, at: Timestamp) {
         let is_silence = matches!(mute, MutedBy::Silence { is_acknowledgement: false, .. });
-        self.is_silenced |= is_silence && self.notified.is_empty() && self.owners.is_empty();
+        self.is_silenced |= is_silence && self.messages.is_empty() && self.owners.is_empty();
 
         match mute {
-            MutedBy::Silence { by, is_acknowledgement: true, .. } => self.owners.insert(by.clone()),
-            other => self.mutes.insert(other.participle()),
-        };
+            MutedBy::Silence { by, is_acknowledgement: true, .. } => {
+                keep_first(&mut self.owners, (by.clone(), at));
+            }
+            other => _ = self.mutes.insert(other.participle()),
+        }
     }
 
     fn merge(&mut self, mut other: Self) {
@@ -191,9 +204,20 @@ impl Outage {
         }
 
         self.alerts.extend(other.alerts);
-        self.notified.extend(other.notified);
-        self.owners.extend(other.owners);
+        other.messages.into_iter().for_each(|one| keep_first(&mut self.messages, one));
+        other.owners.into_iter().for_each(|one| keep_first(&mut self.owners, one));
         self.mutes.extend(other.mutes);
+    }
+}
+
+/// Keeps the earliest time of each key. For a week of outages, maps would need too much memory.
+fn keep_first<K: Ord>(sorted: &mut Vec<(K, Timestamp)>, (key, at): (K, Timestamp)) {
+    match sorted.binary_search_by(|(known, _)| known.cmp(&key)) {
+        Ok(index) => sorted[index].1 = sorted[index].1.min(at),
+        Err(index) => {
+            sorted.reserve_exact(1);
+            sorted.insert(index, (key, at));
+        }
     }
 }
 
@@ -239,7 +263,7 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
 
             let mut outage = Outage::begin(member, *at);
             outage.is_incomplete = all.is_empty() && member.timeline.has_gap();
-            mute.into_iter().for_each(|mute| outage.add_mute(mute));
+            mute.into_iter().for_each(|(mute, since)| outage.add_mute(mute, since));
             all.push(outage);
         }
 
@@ -247,16 +271,16 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
         match kind {
             EventKind::Ended(cause) => outage.end = Some((*at, *cause)),
             EventKind::Muted(by) => {
-                mute = Some(by);
+                mute = Some((by, *at));
                 if outage.end.is_none() {
-                    outage.add_mute(by);
+                    outage.add_mute(by, *at);
                 }
             }
             EventKind::Unmuted { .. } => mute = None,
-            EventKind::Notified { integration, resolved: false } => {
-                outage.notified.insert(integration.clone());
+            EventKind::Notified(message) if !message.resolved => {
+                keep_first(&mut outage.messages, (message.clone(), *at));
             }
-            EventKind::Fired | EventKind::Notified { .. } => {}
+            EventKind::Fired | EventKind::Notified(_) => {}
         }
     }
 
@@ -300,7 +324,7 @@ mod tests {
 
     #[test]
     fn overlapping_alerts_are_one_outage_in_any_order() {
-        let notified = EventKind::Notified { integration: "slack".into(), resolved: false };
+        let notified = EventKind::Notified(Notification::delivered("slack"));
         let flapping =
             [(0, EventKind::Fired), (5, RESOLVED), (9, EventKind::Fired), (12, RESOLVED)];
         let bridge =
@@ -312,7 +336,7 @@ mod tests {
             let facts = Vec::from_iter(
                 found
                     .iter()
-                    .map(|one| (one.starts_at, one.end, one.alerts.len(), one.notified.len())),
+                    .map(|one| (one.starts_at, one.end, one.alerts.len(), one.notified().count())),
             );
             let first = (at(0), Some((at(12), EndCause::Resolved)), 2, 1);
             assert_eq!(facts, [(at(20), None, 1, 0), first]);
@@ -352,7 +376,7 @@ mod tests {
 
     #[test]
     fn only_an_alert_that_was_silenced_from_its_start_bridges_no_outages() {
-        let notified = EventKind::Notified { integration: "slack".into(), resolved: false };
+        let notified = EventKind::Notified(Notification::delivered("slack"));
         let at_once = [(0, EventKind::Fired), (0, silence(false))];
         let later = [(0, EventKind::Fired), (1, notified), (2, silence(false))];
         let short = |minute| [(minute, EventKind::Fired), (minute + 5, RESOLVED)];

@@ -9,7 +9,7 @@ use crate::silence::{Silence, SilenceInput};
 const TEXT_MAX_BYTES: usize = 2048;
 
 /// A request to acknowledge alerts.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AckRequest {
     /// The new owner.
     pub by: String,
@@ -19,6 +19,8 @@ pub struct AckRequest {
     pub ends_at: Timestamp,
     /// Whether alerts of other owners change hands.
     pub take_over: bool,
+    /// Equal for the repetitions of one form; empty for other requests.
+    pub token: String,
 }
 
 /// What a request does to one alert.
@@ -107,8 +109,12 @@ mod tests {
             (Some(("bob", at(5))), false, AckEffect::Unchanged),
             (Some(("bob", at(20))), true, AckEffect::TakenOver),
         ] {
-            let request =
-                AckRequest { by: "ann".into(), reason: String::new(), ends_at: at(10), take_over };
+            let request = AckRequest {
+                by: "ann".into(),
+                ends_at: at(10),
+                take_over,
+                ..AckRequest::default()
+            };
             assert_eq!(request.effect(current), expected, "{current:?} {take_over}");
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::csv::cell;
 use crate::label::Labels;
 use crate::timeline::Timeline;
 use samples::{MessageCount, ResponseTimes, median};
@@ -94,6 +95,8 @@ fn day(at: Timestamp) -> i64 {
 #[derive(Debug)]
 pub struct Report {
     by: Vec<String>,
+    /// Only the messages to this receiver count; empty for all.
+    receiver: String,
     now: Timestamp,
     rows: BTreeMap<Vec<String>, ReportRow>,
 }
@@ -107,7 +110,7 @@ pub struct ReportRow {
     pub alerts: u32,
     /// Their sum.
     pub tally: Tally,
-    /// The receivers of their groups.
+    /// The receivers of their groups, and the fallbacks that got messages.
     pub receivers: BTreeSet<String>,
     messages: MessageCount,
     times: ResponseTimes,
@@ -155,7 +158,14 @@ impl Report {
             .take(NAMES_MAX)
             .collect();
         let names = if names.is_empty() { ["alertname"].into() } else { names };
-        Self { by: names.into_iter().map(str::to_owned).collect(), now, rows: BTreeMap::new() }
+        let by = names.into_iter().map(str::to_owned).collect();
+        Self { by, receiver: String::new(), now, rows: BTreeMap::new() }
+    }
+
+    /// The report of what [concerns](Timeline::concerns) one receiver.
+    #[must_use]
+    pub fn for_receiver(self, receiver: &str) -> Self {
+        Self { receiver: receiver.to_owned(), ..self }
     }
 
     /// Adds an alert with its timeline in each group. For `fires`, see [`Timeline::week`].
@@ -165,6 +175,7 @@ impl Report {
         fires: bool,
         groups: impl Iterator<Item = GroupTimeline<'a>>,
     ) {
+        let groups = groups.filter(|one| one.timeline.concerns(one.receiver, &self.receiver));
         let groups = groups.map(|group| (group, group.timeline.week(self.now, fires)));
         let groups: Vec<_> = groups.filter(|(_, tally)| *tally != Tally::default()).collect();
         let Some(tally) = groups.iter().map(|(_, tally)| *tally).reduce(Tally::with_group) else {
@@ -179,8 +190,11 @@ impl Report {
 
         let is_in_week = |at| day(at) > day(self.now) - DAYS;
         for (group, tally) in &groups {
-            row.receivers.insert(group.receiver.to_owned());
-            row.messages.add(group, tally.notified, is_in_week);
+            let messages = group.timeline.notifications().filter(|(at, _)| is_in_week(*at));
+            let reached = messages.map(|(_, one)| one.recipient.receiver(group.receiver));
+
+            row.receivers.extend(reached.chain([group.receiver]).map(str::to_owned));
+            row.messages.add(group, tally.notified, &self.receiver, is_in_week);
         }
         row.times.add(groups.iter().map(|(group, _)| group.timeline), is_in_week);
     }
@@ -226,19 +240,10 @@ impl Report {
     }
 }
 
-/// A text as a cell. One that a spreadsheet would run as a formula gets an apostrophe.
-fn cell(text: &str) -> String {
-    let guard = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { "'" } else { "" };
-    if text.contains([',', ';', '"', '\r', '\n']) {
-        return format!("\"{guard}{}\"", text.replace('"', "\"\""));
-    }
-    format!("{guard}{text}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::timeline::{Event, EventKind, MutedBy, Observation};
+    use crate::timeline::{Event, EventKind, MutedBy, Notification, Observation};
 
     fn tally(fired: u32, seconds: u64, notified: u32) -> Tally {
         Tally { fired, firing: Duration::from_secs(seconds), notified, taken: 0 }
@@ -260,7 +265,7 @@ mod tests {
                 muted_at: at(second),
                 ..Observation::default()
             };
-            let kind = EventKind::Notified { integration: "slack".into(), resolved: false };
+            let kind = EventKind::Notified(Notification::delivered("slack"));
             timeline.note(observation(start, None, None), [Event { at: at(start), kind }]);
 
             for (second, by) in
@@ -302,6 +307,23 @@ mod tests {
 
         let many: Vec<String> = (0..3000).map(|at| format!("a{at}")).collect();
         assert_eq!(Report::new(&many.join(","), at(0)).by().len(), NAMES_MAX);
+    }
+
+    #[test]
+    fn a_fallbacks_messages_count_under_its_own_name() {
+        let mut message = Notification::delivered("sns");
+        message.recipient.fallback = Some("backup".into());
+        let events = [EventKind::Fired, EventKind::Notified(message)];
+        let events = events.map(|kind| Event { at: at(0), kind });
+        let timeline = Timeline::new(events.into(), 0, Days::default());
+
+        for (receiver, messages) in
+            [("", Some(1)), ("backup", Some(1)), ("db", Some(0)), ("x", None)]
+        {
+            let mut report = Report::new("", at(9000)).for_receiver(receiver);
+            add(&mut report, "Down", &["db"], &timeline);
+            assert_eq!(report.rows().first().map(|row| row.messages()), messages, "{receiver}");
+        }
     }
 
     #[test]

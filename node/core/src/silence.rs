@@ -248,6 +248,11 @@ impl fmt::Display for RawMatcher {
 pub struct SilenceInput {
     /// Empty to make a new one.
     pub id: Box<str>,
+    /// The ID if a new silence results; empty for a random one. Equal requests to two nodes then
+    /// write one record.
+    pub new_id: Box<str>,
+    /// The last change that the editor has seen. If given, the edit never undoes a later change.
+    pub read_at: Option<Timestamp>,
     /// The API sends one set.
     pub matcher_sets: Vec<Vec<RawMatcher>>,
     /// `None` is now.
@@ -327,6 +332,8 @@ impl From<&Silence> for SilenceInput {
 
         Self {
             id: silence.id.clone(),
+            new_id: Box::default(),
+            read_at: None,
             matcher_sets: silence
                 .matcher_sets
                 .iter()
@@ -445,6 +452,9 @@ pub enum InvalidSilence {
     /// Its identity is given and unknown.
     #[error("silence not found")]
     NotFound,
+    /// See [`SilenceInput::read_at`].
+    #[error("somebody has just changed this silence; try again")]
+    Changed,
     /// There are no matchers at all.
     #[error("at least one matcher set required")]
     NoSets,
@@ -556,6 +566,10 @@ pub fn edit(
     if !input.id.is_empty() && current.is_none() {
         return Err(InvalidSilence::NotFound);
     }
+    if current.zip(input.read_at).is_some_and(|(old, read_at)| old.updated_at > read_at) {
+        return Err(InvalidSilence::Changed);
+    }
+
     let posted = Silence {
         id: input.id,
         matcher_sets,
@@ -576,8 +590,9 @@ pub fn edit(
             Edit::Update(Silence { updated_at: old.next_update(now), logins, ..posted })
         }
         _ => {
+            let id = if input.new_id.is_empty() { new_id() } else { input.new_id };
             let starts_at = starts_at.max(now);
-            let silence = Silence { id: new_id(), starts_at, ..posted };
+            let silence = Silence { id, starts_at, ..posted };
             Edit::Create { silence, ended: current.and_then(|old| old.expired(now)) }
         }
     })

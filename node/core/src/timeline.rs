@@ -2,6 +2,7 @@
 //! they were notified, or why not. Knows no store.
 
 mod confirmations;
+mod notification;
 mod retention;
 
 use std::fmt;
@@ -15,7 +16,7 @@ use crate::history::cut;
 use crate::report::{Days, Tally};
 use crate::silence::Silence;
 use crate::time;
-pub use confirmations::LOST_SUFFIX;
+pub use notification::{Notification, Outcome, Recipient};
 
 /// Events that are kept in any case: the first one, and the last ones.
 const KEPT: usize = 16;
@@ -37,12 +38,6 @@ pub const EXPIRED: &str = "expired because nobody resent it";
 
 /// How people are told of [`EndCause::Missed`].
 pub const MISSED: &str = "arrived only after its end";
-
-/// The name of an integration within the fallback receiver, if the integration is a fallback's.
-#[must_use]
-pub fn of_fallback(integration: &str) -> Option<&str> {
-    integration.strip_prefix("fallback ")
-}
 
 /// What happened to an alert, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -83,13 +78,8 @@ pub enum EventKind {
         /// Who has withdrawn an acknowledgement; empty if that is not known.
         by: Box<str>,
     },
-    /// A message has arrived that lists it.
-    Notified {
-        /// Which integration of the receiver, such as `slack` or `slack 2`.
-        integration: Box<str>,
-        /// Listed as resolved, not as firing.
-        resolved: bool,
-    },
+    /// A message lists it.
+    Notified(Notification),
 }
 
 /// Why an alert is over.
@@ -219,12 +209,6 @@ impl Timeline {
         self.quoted = quoted;
     }
 
-    /// Whether any message has listed the alert.
-    #[must_use]
-    pub fn was_notified(&self) -> bool {
-        self.last(|kind| matches!(kind, EventKind::Notified { .. })).is_some()
-    }
-
     /// The tallies that must be stored, since events are dropped.
     #[must_use]
     pub fn days(&self) -> &Days {
@@ -263,7 +247,7 @@ impl Timeline {
                     .filter(|since| !is_after_gap || *since != self.events[0].at);
                 Tally { firing: time::since(*at, since.unwrap_or(*at)), ..none }
             }
-            EventKind::Notified { .. } => Tally { notified: 1, ..none },
+            EventKind::Notified(_) => Tally { notified: 1, ..none },
             EventKind::Muted(MutedBy::Silence { is_acknowledgement: true, .. }) => {
                 Tally { taken: 1, ..none }
             }
@@ -303,7 +287,7 @@ impl Timeline {
     pub fn note_with<'a>(
         &mut self,
         mut observation: Observation,
-        confirmations: impl IntoIterator<Item = (&'a str, Timestamp)>,
+        confirmations: impl IntoIterator<Item = (&'a Notification, Timestamp)>,
         notified: impl IntoIterator<Item = Event>,
     ) -> bool {
         let before = self.clone();
@@ -322,8 +306,8 @@ impl Timeline {
             self.note_changes(&observation);
         }
 
-        for (integration, at) in confirmations {
-            self.note_confirmation(integration, at);
+        for (message, at) in confirmations {
+            self.note_confirmation(message, at);
         }
         for Event { at, kind } in notified {
             if self.is_news(&kind, at) {
@@ -368,20 +352,20 @@ impl Timeline {
     /// Whether a message says something that the integration has not said since the last other event. Of an end hears who
     /// has heard of the alert.
     fn is_news(&self, message: &EventKind, at: Timestamp) -> bool {
-        let EventKind::Notified { integration, resolved } = message else { return false };
-        let says = |event: &Event| match &event.kind {
-            EventKind::Notified { integration: by, resolved } if by == integration => {
-                Some(*resolved)
-            }
-            _ => None,
+        let EventKind::Notified(message) = message else { return false };
+        let says = |event: &Event| {
+            let same = event.notification().filter(|one| one.channel() == message.channel());
+            same.map(|one| one.resolved)
         };
+
         let mut events = self.events.iter().rev();
-        if *resolved {
+        if message.resolved {
             return events.find_map(says) == Some(false);
         }
-        let is_message = |event: &&Event| matches!(event.kind, EventKind::Notified { .. });
+
+        let is_message = |event: &&Event| event.notification().is_some();
         !events.take_while(is_message).any(|event| says(event) == Some(false))
-            && !self.has_confirmation(integration, at)
+            && !self.has_confirmation(message, at)
     }
 
     /// What has become of its mute. One that goes on with another end is changed in place.
@@ -432,24 +416,6 @@ impl Timeline {
         }
     }
 
-    /// Since when a receiver knows that the alert fires; `None` if it does not know, or has heard the end since.
-    #[must_use]
-    pub fn notified_at(&self) -> Option<Timestamp> {
-        self.notified_by(|_| true)
-    }
-
-    /// The same for the integrations whose names `counts` accepts.
-    #[must_use]
-    pub fn notified_by(&self, counts: impl Fn(&str) -> bool) -> Option<Timestamp> {
-        let messages = self.events.iter().rev().filter_map(|event| match &event.kind {
-            EventKind::Notified { integration, resolved } if counts(integration) => {
-                Some((event.at, *resolved))
-            }
-            _ => None,
-        });
-        messages.take_while(|(_, resolved)| !resolved).last().map(|(at, _)| at)
-    }
-
     fn muted_by_mut(&mut self) -> Option<&mut MutedBy> {
         let last = self.last(EventKind::is_of_mute)?;
         match &mut self.events[last].kind {
@@ -494,8 +460,12 @@ impl Timeline {
 
         self.events.iter().enumerate().map(move |(place, Event { at, kind })| {
             let plain = |text: &str| TimelineLine::new(*at, text.to_owned());
+            let withdrawal = |text: &str| TimelineLine { is_withdrawal: true, ..plain(text) };
             let meanwhile = |text: &str| match mute {
-                Some(mute) => mute.line(*at, &format!("{text} while ")),
+                Some(mute) => TimelineLine {
+                    during: Some(mute.line(*at, "").text),
+                    ..mute.line(*at, &format!("{text} while "))
+                },
                 None => plain(text),
             };
             let mut line = match kind {
@@ -511,30 +481,24 @@ impl Timeline {
                     TimelineLine { suffix: mute.comment(), ..mute.line(*at, "") }
                 }
                 EventKind::Unmuted { by } if !by.is_empty() => {
-                    plain(&format!("acknowledgement withdrawn by {by}"))
+                    withdrawal(&format!("acknowledgement withdrawn by {by}"))
                 }
                 EventKind::Unmuted { .. }
                     if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) =>
                 {
-                    plain("acknowledgement withdrawn")
+                    withdrawal("acknowledgement withdrawn")
                 }
                 EventKind::Unmuted { .. } => {
                     plain(&format!("no longer {}", mute.map_or("muted", MutedBy::participle)))
                 }
-                EventKind::Notified { integration, resolved } => {
-                    let end = if *resolved { ": resolved" } else { "" };
-                    plain(&match of_fallback(integration) {
-                        Some(name) => format!("notified the fallback of {receiver} by {name}{end}"),
-                        None => format!("notified {receiver} by {integration}{end}"),
-                    })
-                }
+                EventKind::Notified(one) => plain(&one.text(receiver, &one.recipient.integration)),
             };
 
             match kind {
                 EventKind::Muted(by) => mute = Some(by),
                 EventKind::Unmuted { .. } => mute = None,
                 EventKind::Fired | EventKind::Ended(_) => fires = *kind == EventKind::Fired,
-                EventKind::Notified { .. } => {}
+                EventKind::Notified(_) => {}
             }
             if place == 0 && self.dropped != 0 {
                 line.suffix += &format!("; {} later events are no longer known", self.dropped);
@@ -552,7 +516,7 @@ pub fn display_text(text: &str, is_expiry: bool) -> String {
 }
 
 /// An event in words. `until` is apart, so that a page can show both times in one zone.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TimelineLine {
     /// When the event happened.
     pub at: Timestamp,
@@ -564,11 +528,15 @@ pub struct TimelineLine {
     pub suffix: String,
     /// The event is an end that the source has not posted.
     pub is_expiry: bool,
+    /// The event is the early end of an acknowledgement.
+    pub is_withdrawal: bool,
+    /// The mute during which the alert has fired again or ended, such as `silenced by ann`.
+    pub during: Option<String>,
 }
 
 impl TimelineLine {
     fn new(at: Timestamp, text: String) -> Self {
-        Self { at, text, until: None, suffix: String::new(), is_expiry: false }
+        Self { at, text, ..Self::default() }
     }
 }
 
@@ -735,9 +703,10 @@ mod tests {
         timeline.note(fires(1, 0, None), []);
         timeline.note(fires(3, 0, Some(owner.clone())), []);
 
-        let kind = EventKind::Notified { integration: "slack".into(), resolved: false };
+        let kind = EventKind::Notified(Notification::delivered("slack"));
         timeline.note(fires(2, 0, None), [Event { at: at(4), kind }]);
-        assert_eq!((timeline.muted_by(), timeline.notified_at()), (Some(&owner), Some(at(4))));
+        assert_eq!(timeline.muted_by(), Some(&owner));
+        assert_eq!(Vec::from_iter(timeline.notifications().map(|(at, _)| at)), [at(4)]);
     }
 
     fn fires(minute: i64, since: i64, mute: Option<MutedBy>) -> Observation {
@@ -756,8 +725,8 @@ mod tests {
     }
 
     fn notified(minute: i64, integration: &str, resolved: bool) -> Event {
-        let kind = EventKind::Notified { integration: integration.into(), resolved };
-        Event { at: at(minute), kind }
+        let message = Notification { resolved, ..Notification::delivered(integration) };
+        Event { at: at(minute), kind: EventKind::Notified(message) }
     }
 
     /// The timeline after these looks, in words; each look is made twice.

@@ -102,6 +102,7 @@ impl PostedAck {
             reason: self.comment.trim().to_owned(),
             ends_at: time::add(now, length),
             take_over: self.take_over,
+            ..AckRequest::default()
         };
         request.check(now).map_err(ApiError::bad)?;
         Ok(request)

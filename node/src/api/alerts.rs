@@ -145,9 +145,12 @@ pub(super) fn mark_degraded(answer: &mut Response<Body>, degraded: bool) {
 /// Lists firing alerts by fingerprint.
 pub(super) fn list(app: &Arc<App>, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let found = app.engine.find_alerts(&alert_query(query, app.engine.matcher_mode())?);
-    Ok(listed(app, found, "[", "]\n", |out, view| {
-        push_alert(out, view, &[]);
-    }))
+    Ok(alerts_json(app, found))
+}
+
+/// These alerts as `GET /api/v2/alerts` lists them.
+pub(crate) fn alerts_json(app: &Arc<App>, alerts: Vec<Fingerprint>) -> Response<Body> {
+    listed(app, alerts, "[", "]\n", |out, view| push_alert(out, view, &[]))
 }
 
 /// Lists the notifications of firing alerts that are still to come. Tocsin's own.

@@ -3,26 +3,19 @@
 
 use http::{HeaderValue, Response, StatusCode, header};
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
-use serde_json::json;
 use tocsin_core::history::{Attempt, History, Outcome};
-use tocsin_core::label::Labels;
 use tocsin_core::log_key::LogKey;
-use tocsin_core::outages::Period;
 use tocsin_core::report::{ReportRow, Tally};
+use tocsin_core::timeline::{EventKind, Notification};
 use tocsin_go::json::{push, push_array, push_labels, push_string};
-use tocsin_service::clock::{local_zone, time_zone};
 use tocsin_service::web::Body;
 
 use super::error::{ApiError, json_response};
 use super::list::{array, slow_array};
+use super::outages::Format;
 use super::{filter::matchers, times::push_millis};
 use crate::app::{App, Query};
-use crate::engine::{AlertTimeline, FoundOutages, LoggedMessage};
-
-/// Outages in one response.
-const OUTAGES_DEFAULT: usize = 100;
-const OUTAGES_MAX: usize = 1000;
+use crate::engine::{AlertTimeline, LoggedMessage, TimelineCandidate};
 
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
@@ -43,7 +36,8 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
 /// Lists what happened to each alert whose labels pass the filter, once for each of its groups, the last changed first.
 pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
-    let passes = |labels: &Labels, _: &str| wanted.iter().all(|one| one.filters(labels));
+    let passes =
+        |alert: &TimelineCandidate<'_>| wanted.iter().all(|one| one.filters(&alert.labels));
     let keys = app.engine.find_timelines(limit(query)?, passes);
     let engine = app.engine.clone();
     let now = engine.now();
@@ -52,48 +46,6 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
             push_timeline(out, &timeline, now);
         }
     }))
-}
-
-/// The period that a request names, and the reader's time zone. `name` is its `period`.
-/// # Errors
-/// What is wrong with the parameters.
-pub(crate) fn period_of(
-    query: &Query<'_>,
-    name: &str,
-    now: Timestamp,
-) -> Result<(Period, TimeZone), String> {
-    let zone = match query.last("zone") {
-        "" => local_zone(),
-        zone => time_zone(zone).ok_or_else(|| format!("unknown time zone {zone:?}"))?,
-    };
-    Ok((Period::read(name, (query.last("from"), query.last("to")), now, &zone)?, zone))
-}
-
-/// Lists the outages of a period, the latest start first.
-pub(super) async fn outages(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
-    let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
-    let name = Some(query.last("period")).filter(|name| !name.is_empty()).unwrap_or("24h");
-    let (period, _) = period_of(query, name, app.engine.now()).map_err(ApiError::bad)?;
-    let receiver = query.last("receiver").to_owned();
-    let offset = number(query, "offset")?.unwrap_or(0);
-    let limit = number(query, "limit")?.unwrap_or(OUTAGES_DEFAULT).min(OUTAGES_MAX);
-
-    let body = app.search(move |engine| {
-        let FoundOutages { outages, gaps, .. } =
-            engine.outages(period, &wanted, &receiver, |_, _| true);
-        let shown = outages.iter().skip(offset).take(limit);
-        let body = json!({
-            "from": period.from,
-            "to": period.to,
-            "total": outages.len(),
-            "gaps": gaps,
-            "outages": Vec::from_iter(shown.filter_map(|outage| engine.describe_outage(outage))),
-        });
-        format!("{body}\n").into_bytes()
-    });
-
-    let body = body.await.ok_or(ApiError::Bare(StatusCode::INTERNAL_SERVER_ERROR))?;
-    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Lists the notification log: the last message of each integration for each group.
@@ -114,29 +66,26 @@ pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
     let limit = limit(query)?;
     let report = app
         .engine
-        .report(query.last("by"), |labels, _| wanted.iter().all(|one| one.filters(labels)));
-    match query.last("format") {
-        "" | "json" => {
-            let mut out = Vec::new();
-            push_array(&mut out, report.rows().into_iter().take(limit), push_report_row);
-            out.push(b'\n');
-            Ok(json_response(StatusCode::OK, out))
-        }
-        "csv" => {
-            let mut answer = Response::new(Body::from(report.csv(limit)));
-            let csv = HeaderValue::from_static("text/csv; charset=utf-8");
-            answer.headers_mut().insert(header::CONTENT_TYPE, csv);
-            Ok(answer)
-        }
-        other => Err(ApiError::bad(format!("format must be json or csv, not {other:?}"))),
+        .report(query.last("by"), "", |labels| wanted.iter().all(|one| one.filters(labels)));
+
+    if Format::read(query)? == Some(Format::Csv) {
+        let mut answer = Response::new(Body::from(report.csv(limit)));
+        let csv = HeaderValue::from_static("text/csv; charset=utf-8");
+        answer.headers_mut().insert(header::CONTENT_TYPE, csv);
+        return Ok(answer);
     }
+
+    let mut out = Vec::new();
+    push_array(&mut out, report.rows().into_iter().take(limit), push_report_row);
+    out.push(b'\n');
+    Ok(json_response(StatusCode::OK, out))
 }
 
 fn limit(query: &Query<'_>) -> Result<usize, ApiError> {
     Ok(number(query, "limit")?.unwrap_or(usize::MAX))
 }
 
-fn number(query: &Query<'_>, name: &str) -> Result<Option<usize>, ApiError> {
+pub(super) fn number(query: &Query<'_>, name: &str) -> Result<Option<usize>, ApiError> {
     let text = query.last(name);
     let error = |_| ApiError::bad(format!("{name} must be a whole number, not {text:?}"));
     (!text.is_empty()).then(|| text.parse().map_err(error)).transpose()
@@ -168,12 +117,14 @@ fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
 
 fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline, now: Timestamp) {
     push(out, "{\"events\":");
-    push_array(out, timeline.timeline.lines(&timeline.receiver), |out, line| {
+    let events = timeline.timeline.events().iter().zip(timeline.timeline.lines(&timeline.receiver));
+    push_array(out, events, |out, (event, line)| {
         push(out, "{\"at\":");
         push_millis(out, line.at);
         if line.is_expiry {
             push(out, ",\"expired\":true");
         }
+        push_kind(out, &event.kind);
         push(out, ",\"text\":");
         push_string(out, &line.to_string());
         out.push(b'}');
@@ -188,6 +139,26 @@ fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline, now: Timestamp) {
     push(out, ",\"receiver\":");
     push_string(out, &timeline.receiver);
     out.push(b'}');
+}
+
+fn push_kind(out: &mut Vec<u8>, kind: &EventKind) {
+    let name = match kind {
+        EventKind::Fired => "fired",
+        EventKind::Ended(_) => "ended",
+        EventKind::Muted(_) => "muted",
+        EventKind::Unmuted { .. } => "unmuted",
+        EventKind::Notified(_) => "message",
+    };
+    push(out, &format!(",\"kind\":\"{name}\""));
+
+    let EventKind::Notified(Notification { recipient, outcome, resolved }) = kind else { return };
+    if let Some(fallback) = &recipient.fallback {
+        push(out, ",\"fallback\":");
+        push_string(out, fallback);
+    }
+    push(out, ",\"integration\":");
+    push_string(out, &recipient.integration);
+    push(out, &format!(",\"outcome\":{},\"resolved\":{resolved}", serde_json::json!(outcome)));
 }
 
 fn push_row(out: &mut Vec<u8>, parts: &LogKey<'_>, history: &History) {
@@ -219,6 +190,9 @@ fn push_attempt(out: &mut Vec<u8>, attempt: &Attempt) {
     };
     push(out, "{\"at\":");
     push_millis(out, attempt.at);
+    if attempt.is_dry_run() {
+        push(out, ",\"dryRun\":true");
+    }
     push(out, &format!(",\"firing\":{},\"node\":", attempt.firing));
     push_string(out, &attempt.node);
     push(out, ",\"reason\":");

@@ -15,6 +15,7 @@ mod json;
 mod list;
 mod ops;
 mod original;
+pub(crate) mod outages;
 mod outside;
 mod preview;
 mod receivers;
@@ -27,10 +28,9 @@ mod uri;
 mod v1;
 mod wire;
 
-pub(crate) use alerts::LimitReached;
+pub(crate) use alerts::{LimitReached, alerts_json};
 pub(crate) use error::{ApiError, plain_response, unauthorized};
 pub use export::exported_silences;
-pub(crate) use history::period_of;
 pub use original::for_all_versions;
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};
@@ -85,7 +85,7 @@ routes! { |app, request, body|
         GET: Viewer => Ok(history::log(app)),
     }
     "/api/v2/history/outages": ["api", "v2", "history", "outages"] => {
-        GET: Viewer => history::outages(app, request.query).await,
+        GET: Viewer => outages::list(app, request.query).await,
     }
     "/api/v2/history/report": ["api", "v2", "history", "report"] => {
         GET: Viewer => history::report(app, request.query),

@@ -183,6 +183,8 @@ pub(super) fn read_silence(text: &str) -> Result<SilenceInput, ApiError> {
     }
     let starts_at = posted.starts_at.ok_or_else(|| missing("startsAt"))?;
     Ok(SilenceInput {
+        new_id: Box::default(),
+        read_at: None,
         id: posted.id.into(),
         matcher_sets: vec![matchers],
         starts_at,

@@ -6,19 +6,17 @@ use hashbrown::HashSet;
 use tocsin_core::history::{CUT_MARK, OUTCOME_UNKNOWN};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
-use tocsin_core::timeline::of_fallback;
 use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, listed};
 
 use super::{remedy, wording};
-use crate::engine::{Backlog, Failing, Handle, Undelivered};
+use crate::engine::{Backlog, Failing, Handle, IntegrationName, Undelivered};
 
 /// Failing integrations that get a finding each; more share one.
 const SEPARATE_MAX: usize = 3;
 const ENDING: &str = "The Routes page lists each receiver's last error. This finding clears with \
     the next delivery, or with a successful test notification.";
 
-/// By the names of receiver and integration.
-pub(crate) type Failures = BTreeMap<(String, String), Failing>;
+pub(crate) type Failures = BTreeMap<IntegrationName, Failing>;
 
 /// The integrations whose last notification has recently failed, in any group and on any node.
 pub(super) fn failing(engine: &Handle) -> Failures {
@@ -27,7 +25,7 @@ pub(super) fn failing(engine: &Handle) -> Failures {
     for receiver in &engine.config().receivers {
         for result in engine.last_results(&receiver.name) {
             if let Some(failing) = result.failing {
-                found.insert((receiver.name.to_string(), result.integration), failing);
+                found.insert(result.name, failing);
             }
         }
     }
@@ -44,13 +42,13 @@ pub(super) fn add_owed(failures: &mut Failures, backlog: &Backlog) {
 }
 
 /// A fallback may still be owed alerts that the receiver's own integrations have since delivered.
-fn is_own((_, integration): &(String, String)) -> bool {
-    of_fallback(integration).is_none()
+fn is_own(name: &IntegrationName) -> bool {
+    !name.is_fallback
 }
 
 pub(super) fn counts(engine: &Handle, failures: &Failures, backlog: &Backlog) -> DeliveryCounts {
     let mut by_receiver = BTreeMap::<_, Vec<_>>::new();
-    for names @ (receiver, _) in failures.keys().filter(|names| is_own(names)) {
+    for names @ IntegrationName { receiver, .. } in failures.keys().filter(|names| is_own(names)) {
         by_receiver.entry(receiver).or_default().extend(backlog.undelivered.get(names));
     }
 
@@ -72,8 +70,8 @@ pub(super) fn findings(engine: &Handle, failures: &Failures, backlog: &Backlog) 
     findings
 }
 
-fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -> Finding {
-    let (receiver, integration) = names;
+fn one_failing(names: &IntegrationName, failing: &Failing, backlog: &Backlog) -> Finding {
+    let IntegrationName { receiver, integration, .. } = names;
     let summary = format!("Notifications to {receiver} ({integration}) are failing.");
     let owed = backlog.undelivered.get(names).filter(|_| is_own(names));
     let cause = whereabouts(owed) + &last_error(failing);
@@ -121,8 +119,8 @@ fn late(engine: &Handle, failures: &Failures, backlog: &Backlog) -> Option<Findi
     Some(Finding { since: oldest.due_since.map(time::rfc3339_seconds), ..finding })
 }
 
-fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> String {
-    let mut names = Vec::from_iter(integrations.map(|(receiver, _)| receiver.as_str()));
+fn receivers<'a>(integrations: impl Iterator<Item = &'a IntegrationName>) -> String {
+    let mut names = Vec::from_iter(integrations.map(|name| name.receiver.as_str()));
     names.dedup();
     names.join(", ")
 }
@@ -197,8 +195,12 @@ mod tests {
         let at = Timestamp::UNIX_EPOCH;
         let failing = Failing { since: at, at, why: "refused with 404".into(), endpoint: None };
 
-        for (integration, is_counted) in [("webhook", true), ("fallback webhook", false)] {
-            let names = ("pager".to_owned(), integration.to_owned());
+        for is_counted in [true, false] {
+            let names = IntegrationName {
+                receiver: "pager".to_owned(),
+                is_fallback: !is_counted,
+                integration: "webhook".to_owned(),
+            };
             let mut backlog = Backlog::default();
             let owed = backlog.undelivered.entry(names.clone()).or_default();
             owed.alerts.push(tocsin_core::label::Labels::default().fingerprint());

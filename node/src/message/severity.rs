@@ -25,12 +25,12 @@ pub fn severity_rank(word: &str) -> u8 {
     }
 }
 
-/// Whether the most severe firing alert with a known severity is a warning or only informs.
+/// Whether the most severe firing alert is a warning or less. An unknown severity is not mild.
 pub(crate) fn is_mild(alerts: &[Alert]) -> bool {
     let firing = alerts.iter().filter(|alert| alert.status == AlertStatus::Firing);
     let ranks = firing.map(|alert| severity_rank(alert.labels.get("severity")));
 
-    matches!(ranks.filter(|rank| *rank != UNKNOWN_RANK).min(), Some(WARNING_RANK | INFO_RANK))
+    ranks.min().is_some_and(|rank| rank >= WARNING_RANK && rank != UNKNOWN_RANK)
 }
 
 /// Firing alerts before resolved ones, each by severity. Equal alerts keep their order.

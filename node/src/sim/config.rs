@@ -151,13 +151,20 @@ impl Config {
     pub(super) fn endpoint_of(&self, receiver: &str, integration: &str) -> usize {
         let (receiver, integration) = match integration.strip_prefix("fallback ") {
             Some(integration) => (FALLBACK, integration),
-            None if receiver == "fallback" => (FALLBACK, integration),
-            None => (receiver.trim_start_matches("receiver").parse().unwrap(), integration),
+            None => (receiver_number(receiver), integration),
         };
 
         let (kind, number) = integration.split_once(' ').unwrap_or((integration, "1"));
         let endpoints = self.integrations(Reload::default(), receiver, kind == "discord");
         endpoints[number.parse::<usize>().unwrap() - 1]
+    }
+
+    /// The endpoints of a receiver, before any reload.
+    pub(super) fn endpoints_of(&self, receiver: &str) -> Vec<usize> {
+        let of_kind =
+            |is_chat| self.integrations(Reload::default(), receiver_number(receiver), is_chat);
+
+        [of_kind(false), of_kind(true)].concat()
     }
 
     /// The file after a reload, as JSON.
@@ -266,5 +273,12 @@ impl Endpoint {
 
     pub(super) fn index_in(host: &str) -> Option<usize> {
         host.strip_prefix("endpoint")?.strip_suffix(".test")?.parse().ok()
+    }
+}
+
+fn receiver_number(name: &str) -> usize {
+    match name {
+        "fallback" => FALLBACK,
+        _ => name.trim_start_matches("receiver").parse().unwrap(),
     }
 }

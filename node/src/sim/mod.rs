@@ -7,6 +7,7 @@ mod check;
 mod config;
 mod drop_log;
 mod generate;
+mod history;
 mod message;
 pub(crate) mod process;
 mod prometheus;

@@ -22,7 +22,7 @@ use super::drop_log;
 use super::process::{Host, Process};
 use super::receivers::Receivers;
 use super::scenario::{Change, Exit, Fault, FaultKind, MINUTE, Ms, Scenario, Target};
-use super::trace::{Answer, Call, Exchange, Trace};
+use super::trace::{Answer, Call, Exchange, HistoryAnswer, Trace};
 use crate::engine::{ApiVersion, Delivery, Handle};
 use crate::health::wording;
 use crate::options::Options;
@@ -50,8 +50,9 @@ pub(super) fn run(scenario: &Scenario) -> Trace {
 
         stage.sleep_until(scenario.length).await;
         let answers = stage.answers();
+        let history = stage.history();
         let drops = drop_log::finish(stage.started);
-        let trace = Trace { drops, answers, ..stage.trace().clone() };
+        let trace = Trace { drops, answers, history, ..stage.trace().clone() };
 
         // The nodes are killed now. Their last tasks must end to free the memory.
         stage.sleep_until(scenario.length + MINUTE).await;
@@ -134,6 +135,23 @@ impl Stage {
             }
         }
         answers
+    }
+
+    /// Asks every node's history who was notified.
+    fn history(&self) -> Vec<HistoryAnswer> {
+        if self.scenario.has_cluster_faults() {
+            return Vec::new();
+        }
+
+        let alerts = (0..self.scenario.alerts.len()).map(|alert| self.labels(alert).fingerprint());
+        let alerts = Vec::from_iter(alerts);
+        let running = self.running.lock().unwrap();
+
+        let nodes = running.iter().flatten().enumerate();
+        let read = |(node, (handle, _)): (_, &(_, _))| {
+            super::history::answers(&self.scenario, &alerts, node, handle)
+        };
+        nodes.flat_map(read).collect()
     }
 
     /// Starts and ends the processes of a node.

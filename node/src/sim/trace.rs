@@ -15,6 +15,7 @@ pub(super) struct Trace {
     pub(super) drops: Vec<DropReport>,
     /// Empty after a fault of a node or of the network.
     pub(super) answers: Vec<Answer>,
+    pub(super) history: Vec<HistoryAnswer>,
 }
 
 /// What a node says about an alert at the end of the run.
@@ -26,6 +27,17 @@ pub(super) struct Answer {
     pub(super) notified: Vec<Option<usize>>,
     /// The node says that nobody has been notified.
     pub(super) is_nobody: bool,
+}
+
+/// What the export or a folded row of a node's history says at the end of the run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct HistoryAnswer {
+    pub(super) node: usize,
+    pub(super) alerts: Vec<usize>,
+    /// The receiver that counts as notified of one of these alerts.
+    pub(super) receiver: String,
+    /// The endpoints that the name may mean; `None` if a reload may have changed the names.
+    pub(super) endpoints: Option<Vec<usize>>,
 }
 
 /// A log line about dropped notifications.

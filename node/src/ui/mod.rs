@@ -77,3 +77,6 @@ crate::api::routes! { |app, request, body|
         GET: Viewer => assets::asset(name, request.head).ok_or_else(ApiError::not_found),
     }
 }
+
+#[cfg(test)]
+pub(crate) use parts::{outages::notified_receivers, story::stories};

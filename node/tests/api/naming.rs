@@ -158,7 +158,7 @@ async fn one_alert_of_production_shows_among_many_of_staging() {
     let headings = texts(&list, r#"<div class="named">"#, &["</div>"]);
     let rows = texts(&history.body, r#"<tr><th scope="row">"#, &["</th>"]);
     let heading = Vec::from_iter(headings[0].split_whitespace());
-    assert!(heading.ends_with(&["prod", "test"]), "{heading:?}");
+    assert!(heading.ends_with(&["test", "prod:", "warning"]), "{heading:?}");
     assert!(rows.concat().contains("cluster=prod, test"), "{rows:?}");
     node.stop().await;
 }

@@ -722,7 +722,7 @@ receivers: [{name: quiet}]
         &shown,
         200,
         concat!(
-            r#"[{"events":[{"at":"2026-01-02T03:04:05.678Z","text":"fired"}],"#,
+            r#"[{"events":[{"at":"2026-01-02T03:04:05.678Z","kind":"fired","text":"fired"}],"#,
             r#""fingerprint":"b095cbba435360b4","fired":0,"groupKey":"{}:{alertname=\"Down\"}","#,
             r#""labels":{"alertname":"Down","instance":"a"},"receiver":"quiet"}]"#,
             "\n"

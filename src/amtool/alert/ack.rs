@@ -2,7 +2,7 @@
 //! Tocsin's chats. What that leaves undone goes through the API of silences, which every server
 //! has.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
@@ -13,13 +13,13 @@ use tocsin_core::time;
 
 use super::acknowledged::{Acknowledged, By, REQUESTS_MAX, Row, report};
 use super::query::States;
+use crate::amtool::author::author;
 use crate::amtool::cli::AlertAckFlags;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{matchers, shown, with_alert_name};
 use crate::amtool::moment::Moment;
-use crate::amtool::silence::add::author;
 use crate::amtool::silence::end_after;
 use crate::amtool::wire::{Alert, Pairs, PostedSilence, Silence, Stored, Terms, WireMatcher};
 
@@ -37,10 +37,11 @@ pub(in crate::amtool) async fn run(
 
     let now = Moment::from(context.now());
     let request = AckRequest {
-        by: author(flags.author.as_deref()),
+        by: author(flags.author.as_deref(), &client),
         reason: flags.comment.clone(),
         ends_at: end_after(&now, &flags.duration)?.at(),
         take_over: flags.take_over,
+        ..AckRequest::default()
     };
 
     let acknowledged = Acknowledged::find(&client, &matchers, flags.owner.as_deref()).await?;
@@ -52,12 +53,17 @@ pub(in crate::amtool) async fn run(
         Some(_) => acknowledged.into_iter().map(|one| (one.labels, Some(one.silence))).collect(),
     };
 
-    let mut current = targets.iter().filter_map(|(_, current)| current.as_ref());
-    if !request.take_over && current.any(|silence| silence.terms.created_by != request.by) {
-        context.console.note(
-            "alerts acknowledged by someone else are left unchanged; use --take-over to take \
-             them over",
-        );
+    let owners =
+        targets.iter().filter_map(|(_, current)| Some(&*current.as_ref()?.terms.created_by));
+    let others = BTreeSet::from_iter(owners.filter(|owner| *owner != request.by));
+    let names = Vec::from_iter(others.iter().copied()).join(", ");
+    if !others.is_empty() && request.take_over && flags.owner.is_none() {
+        context.console.tell(&format!("taking over from {names}"));
+    }
+    if !others.is_empty() && !request.take_over {
+        context.console.note(&format!(
+            "alerts acknowledged by {names} are left unchanged; use --take-over to take them over"
+        ));
     }
 
     let mut done = HashMap::new();

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use tocsin_core::history::{DRY_RUN, FIRST_KEPT};
+use tocsin_core::history::FIRST_KEPT;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::nflog::integration_name;
@@ -79,7 +79,7 @@ fn line(alike: &[Attempt], context: &Context<'_>) -> String {
     let end = match last.result.as_str() {
         "sent" => {
             let note = if text.is_empty() { String::new() } else { format!("; {text}") };
-            let verb = if text.starts_with(DRY_RUN) { "would have been sent" } else { "sent" };
+            let verb = if last.is_dry_run { "would have been sent" } else { "sent" };
             return format!(
                 "{verb} at {at} by node {node}: {reason}, {firing} firing, {resolved} resolved{note}"
             );

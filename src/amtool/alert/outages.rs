@@ -10,6 +10,7 @@ use crate::amtool::fields::{shown, with_alert_name};
 use crate::amtool::table::{Style, Table};
 
 const PATH: &str = "/history/outages";
+const SHOWN: usize = 50;
 
 #[derive(Deserialize)]
 struct Listed {
@@ -26,7 +27,8 @@ pub(in crate::amtool) async fn run(
     let client = context.client().await?;
     let matchers = with_alert_name(flags.matchers.clone(), context);
     let zone = jiff::tz::TimeZone::system();
-    let [limit, offset] = [flags.limit, flags.offset].map(|number| number.to_string());
+    let limit = flags.limit.or((!flags.csv).then_some(SHOWN)).map(|count| count.to_string());
+    let offset = flags.offset.to_string();
 
     let mut query = vec![
         ("period", flags.period.as_str()),
@@ -34,13 +36,14 @@ pub(in crate::amtool) async fn run(
         ("to", flags.to.as_deref().unwrap_or_default()),
         ("receiver", flags.receiver.as_deref().unwrap_or_default()),
         ("zone", zone.iana_name().unwrap_or_default()),
-        ("limit", &limit),
+        ("format", if flags.csv { "csv" } else { "json" }),
+        ("limit", limit.as_deref().unwrap_or_default()),
         ("offset", &offset),
     ];
     query.extend(matchers.iter().map(|text| ("filter", text.as_str())));
 
     let body = client.own(http::Method::GET, PATH, &query).await?;
-    if context.output() == Output::Json {
+    if flags.csv || context.output() == Output::Json {
         return context.console.print(&String::from_utf8_lossy(&body));
     }
 
@@ -76,16 +79,28 @@ fn table(outages: &[OutageView], context: &Context<'_>) -> Table {
         let mut labels = outage.labels.clone();
         labels.remove("alertname");
 
+        let date = |at: jiff::Timestamp| context.date(&at.into());
+        let end = outage.ends_at.map(|at| date(at) + ", ").unwrap_or_default() + outage.end_text();
+
+        let mut notified = outage.notified_text();
+        let mut acknowledged = outage.acknowledged_by.join(", ");
+        if context.output() == Output::Extended && !outage.notifications.is_empty() {
+            notified = outage.notification_lines(date).join("; ");
+        }
+        if context.output() == Output::Extended && !outage.acknowledgements.is_empty() {
+            acknowledged = outage.acknowledgement_lines(date).join("; ");
+        }
+
         let cells = [
-            context.date(&outage.starts_at.into()),
+            date(outage.starts_at),
             outage.length_text(context.now()),
             outage.severity.clone(),
             outage.name.clone(),
             shown(&labels),
             outage.alerts.to_string(),
-            outage.notified_text(),
-            outage.acknowledged_by.join(", "),
-            outage.end_text().to_owned(),
+            notified,
+            acknowledged,
+            end,
             outage.summary.clone(),
         ];
         table.row(cells.map(|cell| (cell, Style::Plain)));

@@ -14,7 +14,7 @@ use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::shown;
-use crate::amtool::wire::{Alert, Timeline};
+use crate::amtool::wire::{Alert, EventKind, Timeline};
 
 /// Alerts that are asked for, the last changed first.
 const ASKED_MAX: &str = "10000";
@@ -108,9 +108,9 @@ impl Timelines {
         for timeline in &self.all {
             let mut fired_at = None;
             for event in &timeline.events {
-                if event.text.starts_with("fired") {
+                if event.kind == EventKind::Fired {
                     fired_at = Some(event.at.at());
-                } else if event.text.starts_with("ended")
+                } else if event.kind == EventKind::Ended
                     && let Some(start) = fired_at.take()
                     && seen.insert((&timeline.fingerprint, start))
                 {
@@ -129,8 +129,8 @@ fn pending_resolution(
     config: &Config,
     context: &Context<'_>,
 ) -> Option<String> {
-    let end = timeline.events.last().filter(|event| event.text == "ended")?;
-    let was_notified = timeline.events.iter().any(|event| event.text.starts_with("notified "));
+    let end = timeline.events.last().filter(|event| event.kind == EventKind::Ended)?;
+    let is_owed = timeline.has_delivery() && !timeline.is_muted();
     let receiver = config.receivers.iter().find(|one| *one.name == timeline.receiver)?;
 
     let mut routes = config.routes.iter().map(|(_, route)| route);
@@ -139,7 +139,7 @@ fn pending_resolution(
     let left = time::since(time::add(end.at.at(), route.group_interval), context.now());
 
     let is_wanted = receiver.integrations.iter().any(|one| one.send_resolved);
-    (was_notified && is_wanted && !left.is_zero()).then(|| {
+    (is_owed && is_wanted && !left.is_zero()).then(|| {
         format!(
             "    the resolved notification is due within {} (group_interval)\n",
             time::span(left)
@@ -149,12 +149,12 @@ fn pending_resolution(
 
 /// A line if the alert has ended, and integrations of its receiver never say so.
 fn unwanted_resolution(timeline: &Timeline, config: &Config) -> Option<String> {
-    let has = |start: &str| timeline.events.iter().any(|event| event.text.starts_with(start));
+    let has_ended = timeline.events.iter().any(|event| event.kind == EventKind::Ended);
     let receiver = config.receivers.iter().find(|one| *one.name == timeline.receiver)?;
 
     let silent = receiver.integrations.iter().filter(|one| !one.send_resolved);
     let names = Vec::from_iter(silent.map(|one| format!("{}[{}]", one.kind, one.index)));
-    (has("ended") && has("notified ") && !names.is_empty()).then(|| {
+    (has_ended && timeline.has_delivery() && !names.is_empty()).then(|| {
         format!(
             "    no resolved notification is sent by {}, because of send_resolved: false\n",
             names.join(", ")

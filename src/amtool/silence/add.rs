@@ -5,6 +5,7 @@ use tocsin_core::matcher::{MatcherLint, lint};
 
 use super::{check_order, end, end_after, start};
 use crate::amtool::alert::query::{States, ask};
+use crate::amtool::author::author;
 use crate::amtool::cli::SilenceAddFlags;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
@@ -18,7 +19,7 @@ pub(in crate::amtool) async fn run(
 ) -> Result<(), Failure> {
     let client = context.client().await?;
     let words = with_alert_name(flags.matchers.clone(), context);
-    let terms = terms(&flags, &words, context)?;
+    let terms = terms(&flags, &words, author(flags.author.as_deref(), &client), context)?;
     if !(flags.start.is_empty() && flags.end.is_empty()) {
         let [from, until] = [&terms.starts_at, &terms.ends_at].map(|moment| {
             moment.at().to_zoned_datetime(TimeZone::system()).strftime("%a %F %H:%M %Z").to_string()
@@ -40,6 +41,7 @@ pub(in crate::amtool) async fn run(
 fn terms(
     flags: &SilenceAddFlags,
     words: &[String],
+    created_by: String,
     context: &Context<'_>,
 ) -> Result<Terms, Failure> {
     let matchers = matchers(words, context)?;
@@ -62,40 +64,11 @@ fn terms(
     let terms = Terms {
         annotations: pairs(&flags.annotation, "annotations", context)?,
         comment: flags.comment.clone(),
-        created_by: author(flags.author.as_deref()),
+        created_by,
         ends_at,
         matchers: matchers.iter().map(Into::into).collect(),
         starts_at,
     };
     check_order(&terms)?;
     Ok(terms)
-}
-
-/// The one that is given; an empty name, as from a variable that is not set, is none.
-pub(in crate::amtool) fn author(given: Option<&str>) -> String {
-    given.filter(|name| !name.is_empty()).map_or_else(login_name, str::to_owned)
-}
-
-/// The name of the user who runs this; empty when nobody knows it.
-fn login_name() -> String {
-    let uid = rustix::process::getuid().as_raw().to_string();
-    let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let name = users.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        (fields.nth(1)? == uid).then(|| name.to_owned())
-    });
-    name.or_else(|| std::env::var("USER").ok()).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn empty_author_is_who_runs_this() {
-        assert_eq!(author(Some("")), login_name());
-        assert_eq!(author(None), login_name());
-        assert_eq!(author(Some("ann")), "ann");
-    }
 }

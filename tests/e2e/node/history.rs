@@ -182,7 +182,7 @@ fn the_history_is_true_before_the_next_flush() {
 
     assert_eq!(node.amtool("alert ack Disk --author=ann").0, Some(0));
     assert_eq!(node.amtool("alert ack Disk --author=bob --take-over").0, Some(0));
-    submit(&node, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy")]);
+    submit(&node, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy"), ("confirmed", "yes")]);
     post(&node, &disk, 0);
 
     let explained = node.amtool("alert explain Disk").1;
@@ -215,7 +215,8 @@ fn an_expiry_differs_from_a_resolution() {
 
     until(from_ref(&node), "it expires", |node| outage(node, "Once")["state"] == "expired");
     assert!(node.amtool("alert explain Once").1.contains("expired because nobody resent it"));
-    assert!(node.get("/api/v2/history/alerts").contains(r#""expired":true,"text":"ended""#));
+    let event = r#""expired":true,"kind":"ended","text":"ended""#;
+    assert!(node.get("/api/v2/history/alerts").contains(event));
 }
 
 #[test]

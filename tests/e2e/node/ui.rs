@@ -176,6 +176,31 @@ fn banner_comes_for_a_broken_reload_a_lost_peer_and_a_dead_node() {
     println!("{}", page.output().join("\n"));
 }
 
+#[test]
+fn double_clicks_and_second_people_undo_nothing() {
+    let node = start(&[], "/-/ready");
+    browse("hands", &json!({"base": address(node.port)}));
+}
+
+#[test]
+fn a_page_behind_the_balancer_outlives_a_frozen_node() {
+    let sink = Sink::start();
+    let mut topology = Topology::start(&CONFIG.replace("SINK", &sink.url()), &[], "1s");
+    let given = json!({"base": address(topology.port), "direct": address(topology.nodes[0].port)});
+    let mut page = Process::start("browser", &mut browser("frozen", &given));
+
+    page.wait_line("the pages are open", |line| (line == "open").then_some(()));
+    topology.nodes[0].process().freeze();
+    let alerts = json!([{"labels": {"alertname": "WhileFrozen", "severity": "critical"}}]);
+    assert_eq!(topology.nodes[1].post("/api/v2/alerts", &alerts).status, 200);
+    page.write_line("frozen");
+
+    page.wait_line("the pages have noticed", |line| (line == "noticed").then_some(()));
+    topology.nodes[0].process().signal("CONT");
+    assert!(page.wait_end(Duration::from_secs(60)).success(), "{}", page.output().join("\n"));
+    println!("{}", page.output().join("\n"));
+}
+
 fn reload(topology: &Topology, config: &str, status: u16) {
     let node = &topology.nodes[0];
     std::fs::write(node.config_file(), config).expect("writable");

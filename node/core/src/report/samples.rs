@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::GroupTimeline;
 use crate::message_id::group_sum;
 use crate::time;
-use crate::timeline::{Event, EventKind, Timeline};
+use crate::timeline::{Event, EventKind, Notification, Timeline};
 
 /// The hash of a message's group and integration, and its time in milliseconds.
 type MessageKey = (u64, i64);
@@ -26,26 +26,34 @@ pub(super) struct MessageCount {
 const MILLION: u64 = 1_000_000;
 
 impl MessageCount {
-    /// Adds a timeline that had `notified` notifications in the week.
+    /// Adds a timeline that had `notified` notifications in the week. Unless `receiver` is empty,
+    /// only the messages to that receiver count.
     pub(super) fn add(
         &mut self,
         group: &GroupTimeline<'_>,
         notified: u32,
+        receiver: &str,
         is_in_week: impl Fn(Timestamp) -> bool,
     ) {
-        let key = |Event { at, kind }: &Event| {
-            let EventKind::Notified { integration, .. } = kind else { return None };
-            let target = format!("{}/{integration}", group.receiver);
-            is_in_week(*at).then(|| (group_sum(group.group_key, &target), at.as_millisecond()))
-        };
-        let keys = Vec::from_iter(group.timeline.events().iter().filter_map(key));
+        let all = Vec::from_iter(group.timeline.notifications().filter(|(at, _)| is_in_week(*at)));
+        let mut is_whole = true;
 
-        for key in &keys {
-            let (alerts, weight) = self.kept.entry(*key).or_default();
+        for (at, Notification { recipient, .. }) in &all {
+            if !receiver.is_empty() && recipient.receiver(group.receiver) != receiver {
+                is_whole = false;
+                continue;
+            }
+
+            let target = format!("{}/{recipient}", group.receiver);
+            let key = (group_sum(group.group_key, &target), at.as_millisecond());
+            let (alerts, weight) = self.kept.entry(key).or_default();
             *alerts += 1;
-            *weight = weight.saturating_add(u64::from(notified) * MILLION / keys.len() as u64);
+            *weight = weight.saturating_add(u64::from(notified) * MILLION / all.len() as u64);
         }
-        self.least = self.least.max(notified);
+
+        if is_whole {
+            self.least = self.least.max(notified);
+        }
     }
 
     /// Exact unless timelines have dropped events.
@@ -102,7 +110,7 @@ impl ResponseTimes {
                     has_owner = true;
                 }
                 EventKind::Muted(_) | EventKind::Unmuted { .. } => has_owner = false,
-                EventKind::Notified { .. } => {}
+                EventKind::Notified(_) => {}
             }
         }
         times

@@ -2,31 +2,27 @@
 
 use jiff::Timestamp;
 
-use super::{EPISODES_KEPT, Event, EventKind, Timeline};
-
-/// Ends the name of an integration whose message a redirect has lost.
-pub const LOST_SUFFIX: &str = " (lost in a redirect)";
+use super::{EPISODES_KEPT, Event, EventKind, Notification, Timeline};
 
 impl Timeline {
-    /// Each integration that has confirmed the alert as firing, with the time of its last event.
+    /// The last firing message of each integration, with its time.
     ///
     /// `since` is when the alert last began to fire. As in the ledger, an earlier confirmation
     /// counts only if the receiver had not been given the alert's end by then.
     #[must_use]
-    pub fn confirmations(&self, since: Timestamp) -> Vec<(&str, Timestamp)> {
+    pub fn confirmations(&self, since: Timestamp) -> Vec<(&Notification, Timestamp)> {
         let since_ms = since.as_millisecond();
         let mut seen = Vec::new();
         let mut found = Vec::new();
 
         for (place, event) in self.events.iter().enumerate().rev() {
-            let Some(integration) = event.confirmed_by().filter(|name| !seen.contains(name)) else {
-                continue;
-            };
-            seen.push(integration);
+            let is_new = |one: &&Notification| !one.resolved && !seen.contains(&one.channel());
+            let Some(message) = event.notification().filter(is_new) else { continue };
+            seen.push(message.channel());
 
-            let cleared_ms = self.cleared_at(place, integration).map(Timestamp::as_millisecond);
+            let cleared_ms = self.cleared_at(place, message).map(Timestamp::as_millisecond);
             if event.at.as_millisecond() >= since_ms || cleared_ms > Some(since_ms) {
-                found.push((integration, event.at));
+                found.push((message, event.at));
             }
         }
         found
@@ -34,12 +30,9 @@ impl Timeline {
 
     /// When the integration was given the end that follows its confirmation at `place`. Without a
     /// resolved message, that is when the group found the end. A catch-up follows its own end.
-    fn cleared_at(&self, place: usize, integration: &str) -> Option<Timestamp> {
+    fn cleared_at(&self, place: usize, message: &Notification) -> Option<Timestamp> {
         let later = || self.events[place..].iter();
-        let resolution = later().find(|event| {
-            matches!(&event.kind, EventKind::Notified { integration: by, resolved: true }
-                if **by == *integration)
-        });
+        let resolution = later().find(|event| event.follows(message, true));
 
         let end = later().find(|event| matches!(event.kind, EventKind::Ended(_)));
         let end = end.filter(|_| self.fired_at(place).is_some());
@@ -47,7 +40,7 @@ impl Timeline {
     }
 
     /// Adds a confirmation that the ledger knows, unless its episode has one of that integration.
-    pub(super) fn note_confirmation(&mut self, integration: &str, at: Timestamp) {
+    pub(super) fn note_confirmation(&mut self, message: &Notification, at: Timestamp) {
         let Some(first) = self.events.first() else { return };
 
         // An imported confirmation can be older than the alert's first post.
@@ -58,31 +51,28 @@ impl Timeline {
 
         let later = || self.events[start..].iter();
         let is_dropped = later().filter(|event| is_start(event)).count() > EPISODES_KEPT;
-        if is_dropped || later().any(|event| event.confirmed_by() == Some(integration)) {
+        if is_dropped || later().any(|event| event.follows(message, false)) {
             return;
         }
 
-        let kind = EventKind::Notified { integration: integration.into(), resolved: false };
-        self.insert(place, Event { at, kind });
+        self.insert(place, Event { at, kind: EventKind::Notified(message.clone()) });
     }
 
     /// Whether the integration has confirmed a firing message at that time or later. Stored events
     /// have whole milliseconds.
-    pub(super) fn has_confirmation(&self, integration: &str, at: Timestamp) -> bool {
+    pub(super) fn has_confirmation(&self, message: &Notification, at: Timestamp) -> bool {
         let events = self.events.iter().rev();
         let mut later = events.take_while(|event| event.at.as_millisecond() >= at.as_millisecond());
 
-        later.any(|event| event.confirmed_by() == Some(integration))
+        later.any(|event| event.follows(message, false))
     }
 }
 
 impl Event {
-    /// The integration, if the event is a firing message.
-    fn confirmed_by(&self) -> Option<&str> {
-        match &self.kind {
-            EventKind::Notified { integration, resolved: false } => Some(integration),
-            _ => None,
-        }
+    /// Whether the event is a resolved or firing message on the channel of `message`.
+    fn follows(&self, message: &Notification, resolved: bool) -> bool {
+        self.notification()
+            .is_some_and(|one| one.resolved == resolved && one.channel() == message.channel())
     }
 }
 
@@ -101,7 +91,10 @@ mod tests {
             let kind = match letter {
                 'f' => EventKind::Fired,
                 'e' => EventKind::Ended(EndCause::Resolved),
-                _ => EventKind::Notified { integration: "webhook".into(), resolved: letter == 'r' },
+                _ => EventKind::Notified(Notification {
+                    resolved: letter == 'r',
+                    ..Notification::delivered("webhook")
+                }),
             };
             Event { at: at(second), kind }
         };
@@ -139,7 +132,8 @@ mod tests {
             let observation =
                 Observation { at: at(9), ended_at: Some(at(2)), ..Observation::default() };
             let note = |found: &mut Timeline| {
-                found.note_with(observation.clone(), [("webhook", at(confirmed_at))], [])
+                let message = Notification::delivered("webhook");
+                found.note_with(observation.clone(), [(&message, at(confirmed_at))], [])
             };
 
             assert_eq!(note(&mut found), letters != expected);

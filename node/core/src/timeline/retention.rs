@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::notification::Channel;
 use super::{EPISODES_KEPT, Event, EventKind, KEPT, MutedBy, Timeline};
 
 /// Enough for the last episodes of an alert with a hundred integrations.
@@ -14,7 +15,7 @@ const OWNERS_MAX: usize = 5;
 enum Fact<'a> {
     Fired,
     Ended,
-    Notified(&'a str, bool),
+    Notified(Channel<'a>, bool),
     Owner(&'a str),
     Muted(&'static str),
 }
@@ -42,7 +43,7 @@ impl Timeline {
         }
 
         // The same holds for the notifications since the last change.
-        let last_change = self.last(|kind| !matches!(kind, EventKind::Notified { .. }));
+        let last_change = self.last(|kind| !matches!(kind, EventKind::Notified(_)));
         let recent = last_change.unwrap_or_default().min(events.len() + 1 - KEPT);
         is_kept[recent..].fill(true);
 
@@ -68,7 +69,7 @@ fn mark_main_events(episode: &[Event], is_main: &mut [bool]) {
         let fact = match &event.kind {
             EventKind::Fired => Fact::Fired,
             EventKind::Ended(_) => Fact::Ended,
-            EventKind::Notified { integration, resolved } => Fact::Notified(integration, *resolved),
+            EventKind::Notified(one) => Fact::Notified(one.channel(), one.resolved),
             EventKind::Muted(MutedBy::Silence { by, is_acknowledgement: true, .. })
                 if owners < OWNERS_MAX =>
             {
@@ -91,7 +92,7 @@ mod tests {
     use super::*;
     use crate::label::Fingerprint;
     use crate::outages::{Member, Outage, Outages, Period};
-    use crate::timeline::EndCause;
+    use crate::timeline::{EndCause, Notification};
 
     fn at(minute: i64) -> Timestamp {
         Timestamp::from_second(minute * 60).unwrap()
@@ -101,8 +102,9 @@ mod tests {
     fn add_episode(timeline: &mut Timeline, number: i64, integrations: usize) {
         let now = at(number * 10);
         let notify = |timeline: &mut Timeline, resolved| {
-            for integration in (0..integrations).map(|index| index.to_string().into()) {
-                timeline.push(now, EventKind::Notified { integration, resolved });
+            for integration in (0..integrations).map(|index| index.to_string()) {
+                let message = Notification { resolved, ..Notification::delivered(&integration) };
+                timeline.push(now, EventKind::Notified(message));
             }
         };
         let acknowledged = EventKind::Muted(MutedBy::Silence {
@@ -145,8 +147,11 @@ mod tests {
 
                 for (outage, number) in found.iter().take(EPISODES_KEPT).zip((0..=number).rev()) {
                     assert_eq!((outage.starts_at, outage.is_incomplete), (at(number * 10), false));
-                    assert_eq!(outage.notified.len(), integrations);
-                    assert_eq!(outage.owners, [format!("owner {number}").into()].into());
+                    assert_eq!(outage.notified().count(), integrations);
+                    assert_eq!(
+                        outage.owners,
+                        [(format!("owner {number}").into(), outage.starts_at)]
+                    );
                 }
             }
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use tocsin_core::fallback::{FallbackRule, fallback_of};
+use tocsin_core::nflog::FALLBACK_PREFIX;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::active::integration::ActiveIntegration;
@@ -32,7 +33,7 @@ fn as_fallback(integration: &ActiveIntegration, receiver: &str) -> ActiveIntegra
     let own = &integration.addressee;
     let addressee = Addressee {
         receiver: receiver.into(),
-        kind: format!("fallback {}", own.kind).into(),
+        kind: format!("{FALLBACK_PREFIX}{}", own.kind).into(),
         index: own.index,
         destination: xxh3_64_with_seed(b"fallback", own.destination),
     };

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use tocsin_core::nflog::EntryKey;
+use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::Policy;
 use tocsin_core::route::Route;
+use tocsin_core::timeline::Recipient;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -59,6 +61,13 @@ impl Default for LineQueue {
 impl ActiveIntegration {
     pub(in crate::engine) fn is_fallback(&self) -> bool {
         self.receiver != self.addressee.receiver
+    }
+
+    pub(in crate::engine) fn recipient(&self) -> Recipient {
+        Recipient {
+            fallback: self.is_fallback().then(|| self.receiver.clone()),
+            integration: integration_name(self.kind, self.addressee.index).into(),
+        }
     }
 
     /// The key of its entry for a group in the notification log.

@@ -7,7 +7,7 @@ use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::firing_period::{self, Gap};
 use tocsin_core::label::{AlertHash, Fingerprint};
-use tocsin_core::mute::{OutOfHours, Suppression};
+use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{Content, MemberState, MuteCause, Status};
 use tocsin_core::time;
 
@@ -15,6 +15,7 @@ use super::Flush;
 use super::mutes::{MutedMember, Mutes};
 use super::timeline::ObservedMember;
 use crate::engine::state::event_data;
+use crate::engine::state::mute::ClosedHours;
 use crate::events::{EventData, NotifiedAlert};
 use crate::message::{self, Situation};
 use crate::options::Style;
@@ -86,7 +87,7 @@ fn listed(content: &Content) -> HashSet<AlertHash> {
 }
 
 /// A group evaluated at one moment.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Evaluation {
     pub(super) content: GroupContent,
     pub(super) found: FlushResult,
@@ -97,7 +98,7 @@ pub(super) struct Evaluation {
 }
 
 /// What a flush keeps of its evaluation until it ends.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct FlushResult {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
@@ -122,7 +123,7 @@ pub(super) struct FlushResult {
     /// For the timelines of the alerts.
     pub(super) observed: Vec<ObservedMember>,
     /// The time intervals that mute the group.
-    pub(super) closed: Option<OutOfHours>,
+    pub(super) closed: Option<Arc<ClosedHours>>,
 }
 
 /// A member that leaves the group once its end has been notified.
@@ -181,7 +182,7 @@ impl Flush {
         &self,
         members: &[Fingerprint],
         moved: &BTreeSet<Fingerprint>,
-        closed: Option<OutOfHours>,
+        closed: Option<Arc<ClosedHours>>,
         with_texts: bool,
     ) -> Evaluation {
         let Self { shared, active, route, batch, .. } = self;

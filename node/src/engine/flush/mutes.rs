@@ -4,19 +4,17 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use tocsin_core::firing_period;
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
-use tocsin_core::mute::{OutOfHours, Suppression, out_of_hours};
+use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{MemberState, MuteCause, Status};
 use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::silence::Silence;
 
 use super::Flush;
-use super::timeline::MuteSource;
-use crate::engine::state::Shared;
 use crate::engine::state::event_data;
 use crate::engine::state::groups::escalation::Escalation;
+use crate::engine::state::mute::{ClosedHours, Mute};
 use crate::engine::tables::alerts::AlertRef;
 use crate::events::EventData;
 
@@ -30,7 +28,7 @@ pub(super) struct Mutes<'a> {
     /// a receiver has them already.
     migration: Option<(Timestamp, HashSet<AlertHash>)>,
     /// The time intervals that mute the group.
-    pub(super) closed: Option<OutOfHours>,
+    pub(super) closed: Option<Arc<ClosedHours>>,
     /// For the event recorder; empty unless it is on.
     pub(super) events: Vec<EventData>,
 }
@@ -40,22 +38,22 @@ pub(super) struct MutedMember {
     pub(super) state: MemberState,
     /// Why it is left out of notifications.
     pub(super) suppression: Option<Suppression>,
-    pub(super) muted_by: Option<MuteSource>,
+    pub(super) muted_by: Option<Mute>,
 }
 
 impl Flush {
     /// The time intervals that mute the group now.
-    pub(super) fn out_of_hours(&self) -> Option<OutOfHours> {
+    pub(super) fn out_of_hours(&self) -> Option<Arc<ClosedHours>> {
         let Self { shared, active, route, batch, .. } = self;
         let at = batch.tick.max(shared.clock.now());
 
         // The time intervals of a borrowed route are meant for other alerts.
-        out_of_hours(route, &active.config.intervals, at).filter(|_| route.has_group(&batch.key))
+        ClosedHours::of(route, active, at).filter(|_| route.has_group(&batch.key))
     }
 }
 
 impl<'a> Mutes<'a> {
-    pub(super) fn new(flush: &'a Flush, closed: Option<OutOfHours>) -> Self {
+    pub(super) fn new(flush: &'a Flush, closed: Option<Arc<ClosedHours>>) -> Self {
         let Flush { shared, active, route, .. } = flush;
         let now = shared.clock.now();
         let coverage = shared.coverage();
@@ -68,18 +66,17 @@ impl<'a> Mutes<'a> {
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
         let status = resolution::status(&alert.times(), &self.coverage, self.now);
-        let (silences, is_acknowledged) = self.silences(alert);
-        let (suppression, muted_by) = if let Some(source) = self.inhibitor(alert) {
-            (Some(Suppression::Inhibition), Some(MuteSource::Alert(source)))
-        } else if let Some(closed) = &self.closed {
-            (Some(closed.why), Some(MuteSource::Hours))
-        } else {
+        let shared = &self.flush.shared;
+        let find = || shared.silences_of(alert, &self.coverage, self.now);
+        let silences = shared.metrics.silence_query_time.of(find);
+        let is_acknowledged = silences.iter().any(|silence| silence.is_acknowledgement());
+
+        let muted_by = Mute::choose(self.inhibitor(alert), self.closed.as_ref(), &silences);
+        let suppression = muted_by.as_ref().map(Mute::suppression);
+        if suppression == Some(Suppression::Silence) {
             self.record(&silences, alert);
-            let order =
-                |a: &Arc<Silence>, b: &Arc<Silence>| (a.ends_at, &a.id).cmp(&(b.ends_at, &b.id));
-            let last = silences.into_iter().max_by(order);
-            (last.as_ref().map(|_| Suppression::Silence), last.map(MuteSource::Silence))
-        };
+        }
+
         let is_resolved = matches!(status, Status::Resolved(_));
         let mute = match suppression {
             _ if is_acknowledged && !is_resolved => Some(MuteCause::Acknowledged),
@@ -108,25 +105,6 @@ impl<'a> Mutes<'a> {
     fn is_waiting(&self, alert: &AlertRef<'_>) -> bool {
         self.awaits_resends(alert)
             || self.escalation.as_ref().is_some_and(|one| self.now < one.due_at(alert, self.now))
-    }
-
-    /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.
-    fn silences(&self, alert: &AlertRef<'_>) -> (Vec<Arc<Silence>>, bool) {
-        let Shared { tables, metrics, .. } = &*self.flush.shared;
-        let silences = &tables.silences;
-        let find = || silences.silenced_by(alert.fingerprint(), alert, self.now);
-        let found = metrics.silence_query_time.of(find);
-        let mut found: Vec<_> = found.iter().filter_map(|id| silences.get(id, self.now)).collect();
-        let (times, mut is_acknowledged) = (alert.times(), false);
-        found.retain(|silence| {
-            if !silence.is_acknowledgement() {
-                return true;
-            }
-            let has_ended = firing_period::is_over(&times, &self.coverage, self.now);
-            is_acknowledged |= !has_ended;
-            !has_ended
-        });
-        (found, is_acknowledged)
     }
 
     fn inhibitor(&mut self, alert: &AlertRef<'_>) -> Option<Fingerprint> {

@@ -7,8 +7,9 @@ use tocsin_core::group::GroupLabels;
 use tocsin_core::resolution;
 use tocsin_core::silence::Silence;
 
-use super::timeline::{MuteSource, NOTED_TOGETHER, ObservedGroup, ObservedMember};
+use super::timeline::{NOTED_TOGETHER, ObservedGroup, ObservedMember};
 use crate::engine::state::Shared;
+use crate::engine::state::mute::Mute;
 use crate::engine::state::owner_actions::OwnerChange;
 
 impl Shared {
@@ -44,7 +45,7 @@ impl Shared {
                         alert: fingerprint,
                         hash: alert.hash_xx(),
                         has_ended: resolution::has_ended(&alert.times(), &coverage, now),
-                        muted_by: is_muted.then(|| MuteSource::Silence(Arc::clone(silence))),
+                        muted_by: is_muted.then(|| Mute::Silence(Arc::clone(silence))),
                     });
                 }
             });
@@ -57,7 +58,6 @@ impl Shared {
                 labels,
                 route,
                 at: now,
-                closed: None,
                 actor: Some(actor),
                 ledgers: &[],
             };

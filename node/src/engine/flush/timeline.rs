@@ -1,28 +1,27 @@
 //! What looks at groups find, written into the timelines of their alerts.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
-use tocsin_core::history::{DRY_RUN, cut};
+use tocsin_core::history::cut;
 use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::message_id::group_sum;
-use tocsin_core::mute::{OutOfHours, Suppression};
+use tocsin_core::mute::Suppression;
 use tocsin_core::route::Route;
-use tocsin_core::silence::Silence;
 use tocsin_core::time;
 use tocsin_core::timeline::{
-    self, EndCause, Event, EventKind, LOST_SUFFIX, MuteSign, MutedBy, Observation, Timeline,
+    self, EndCause, Event, EventKind, MuteSign, MutedBy, Notification, Observation, Outcome,
+    Timeline,
 };
 
 use super::Flush;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
+use crate::engine::state::mute::Mute;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::body;
 use crate::engine::tables::timeline::{Seen, days, events, timeline_key};
@@ -38,49 +37,35 @@ pub(super) struct ObservedGroup<'a> {
     pub(super) labels: &'a GroupLabels,
     pub(super) route: &'a Route,
     pub(super) at: Timestamp,
-    /// The time intervals that mute it.
-    pub(super) closed: Option<&'a OutOfHours>,
     /// Set if the look is somebody's change of acknowledgements, which knows no other mutes.
     pub(super) actor: Option<&'a str>,
-    /// Ledgers with the names of their integrations.
-    pub(super) ledgers: &'a [(String, &'a Ledger)],
+    /// Ledgers, each with what a confirmation of its integration means.
+    pub(super) ledgers: &'a [(Notification, &'a Ledger)],
 }
 
 /// A member as the look has found it.
-#[derive(Debug)]
 pub(super) struct ObservedMember {
     pub(super) alert: Fingerprint,
     /// By which messages list it.
     pub(super) hash: AlertHash,
     pub(super) has_ended: bool,
-    pub(super) muted_by: Option<MuteSource>,
-}
-
-/// What mutes a member.
-#[derive(Debug)]
-pub(super) enum MuteSource {
-    /// A silence: of several, that which ends last.
-    Silence(Arc<Silence>),
-    /// The time intervals of its route.
-    Hours,
-    /// The alert that inhibits it.
-    Alert(Fingerprint),
+    pub(super) muted_by: Option<Mute>,
 }
 
 /// A message about the group that has arrived.
 pub(super) struct SentMessage {
     at: Timestamp,
-    integration: String,
+    notification: Notification,
     /// Sorted.
     firing: Vec<AlertHash>,
     resolved: Vec<AlertHash>,
 }
 
 impl SentMessage {
-    /// The name of the integration, and the hashes of the alerts that the message lists.
+    /// `firing` and `resolved` are the alerts that the message lists.
     pub(super) fn new(
         at: Timestamp,
-        integration: String,
+        notification: Notification,
         firing: &[AlertHash],
         resolved: &[AlertHash],
     ) -> Self {
@@ -90,13 +75,13 @@ impl SentMessage {
             hashes
         };
         let (firing, resolved) = (sorted(firing), sorted(resolved));
-        Self { at, integration, firing, resolved }
+        Self { at, notification, firing, resolved }
     }
 
     fn event(&self, hash: AlertHash) -> Option<Event> {
         let resolved = self.resolved.binary_search(&hash).is_ok();
-        let kind = EventKind::Notified { integration: self.integration.as_str().into(), resolved };
-        self.lists(hash).then_some(Event { at: self.at, kind })
+        let kind = || EventKind::Notified(Notification { resolved, ..self.notification.clone() });
+        self.lists(hash).then(|| Event { at: self.at, kind: kind() })
     }
 
     fn lists(&self, hash: AlertHash) -> bool {
@@ -130,11 +115,11 @@ impl Flush {
             let entry = self.shared.tables.log.get_if(&key, |at, _| since < at)?.entry;
             let resolved = if integration.send_resolved { &entry.resolved[..] } else { &[] };
 
-            let mut name = self.name_of(integration);
+            let mut notification = self.notification(integration);
             if ledger.sent.as_ref().is_some_and(|sent| sent.is_lost) {
-                name += LOST_SUFFIX;
+                notification.outcome = Outcome::Lost;
             }
-            Some(SentMessage::new(entry.timestamp, name, &entry.firing, resolved))
+            Some(SentMessage::new(entry.timestamp, notification, &entry.firing, resolved))
         });
         let messages = Vec::from_iter(messages);
 
@@ -158,15 +143,14 @@ impl Flush {
         may_be_notified: impl Fn(AlertHash) -> bool,
     ) {
         let Self { shared, route, batch, found, .. } = self;
-        let names = integrations.iter().map(|integration| self.name_of(integration));
+        let notifications = integrations.iter().map(|one| self.notification(one));
         let group = ObservedGroup {
             key: &batch.key,
             labels: &batch.labels,
             route,
             at: found.at,
-            closed: found.closed.as_ref(),
             actor: None,
-            ledgers: &Vec::from_iter(names.zip(ledgers)),
+            ledgers: &Vec::from_iter(notifications.zip(ledgers)),
         };
 
         for members in found.observed.chunks(NOTED_TOGETHER) {
@@ -174,10 +158,12 @@ impl Flush {
         }
     }
 
-    fn name_of(&self, integration: &ActiveIntegration) -> String {
-        let name = integration.addressee.name();
+    /// What a firing message to the integration leaves in a timeline.
+    fn notification(&self, integration: &ActiveIntegration) -> Notification {
+        let is_dry_run = self.shared.options.notify_dry_run;
+        let outcome = if is_dry_run { Outcome::DryRun } else { Outcome::Delivered };
 
-        if self.shared.options.notify_dry_run { format!("{name} ({DRY_RUN})") } else { name }
+        Notification { recipient: integration.recipient(), outcome, resolved: false }
     }
 }
 
@@ -194,7 +180,7 @@ impl Shared {
         let target = group_sum(group.key, &group.route.receiver);
         let seen = members.iter().map(|member| {
             let key = timeline_key(member.alert, target);
-            let sign = member.muted_by.as_ref().map(MuteSource::sign);
+            let sign = member.muted_by.as_ref().map(Mute::sign);
             let sum = timeline::sum(member.has_ended, sign);
             Seen { member, key, sum, is_notified: may_be_notified(member.hash) }
         });
@@ -223,11 +209,11 @@ impl Shared {
                     ended_at: member.has_ended.then_some(times.ends_at),
                     end_cause: EndCause::of(&times),
                     withdrawn_by: cut(group.actor.unwrap_or_default(), 100).into(),
-                    mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
+                    mute: muted_by.map(|by| by.stored(inhibitor, &alert)),
                     muted_at: muted_by.and_then(|by| by.since(&timeline)).unwrap_or(group.at),
                 };
-                let confirmations = group.ledgers.iter().filter_map(|(name, ledger)| {
-                    Some((&**name, ledger.notified_at(member.hash, times.episode_start())?))
+                let confirmations = group.ledgers.iter().filter_map(|(message, ledger)| {
+                    Some((message, ledger.notified_at(member.hash, times.episode_start())?))
                 });
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
                 if timeline.note_with(observation, confirmations, notified) || is_old {
@@ -247,46 +233,43 @@ impl Shared {
         }
     }
 
-    fn inhibitor(&self, by: &MuteSource) -> Option<Labels> {
-        let MuteSource::Alert(alert) = by else { return None };
+    fn inhibitor(&self, by: &Mute) -> Option<Labels> {
+        let Mute::Inhibition(alert) = by else { return None };
         self.tables.alerts.with(*alert, |alert| alert.labels().collect())
     }
 }
 
-impl MuteSource {
+impl Mute {
     fn sign(&self) -> MuteSign<'_> {
         match self {
             Self::Silence(one) => MuteSign::Silence(&one.id, one.ends_at.as_millisecond()),
-            Self::Hours => MuteSign::Hours,
-            Self::Alert(_) => MuteSign::Inhibition,
+            Self::Hours(_) => MuteSign::Hours,
+            Self::Inhibition(_) => MuteSign::Inhibition,
         }
     }
 
     fn since(&self, timeline: &Timeline) -> Option<Timestamp> {
         match self {
             Self::Silence(silence) => Some(timeline.muted_at(silence)),
-            Self::Hours | Self::Alert(_) => None,
+            Self::Hours(_) | Self::Inhibition(_) => None,
         }
     }
 
-    fn mute(
-        &self,
-        group: &ObservedGroup<'_>,
-        inhibitor: Option<Labels>,
-        alert: &AlertRef<'_>,
-    ) -> Option<MutedBy> {
-        Some(match self {
+    fn stored(&self, inhibitor: Option<Labels>, alert: &AlertRef<'_>) -> MutedBy {
+        match self {
             Self::Silence(silence) => MutedBy::from(&**silence),
-            Self::Hours => {
-                let closed = group.closed?;
+            Self::Hours(hours) => {
+                let closed = &hours.closed;
                 let names = closed.by.join(", ").into();
                 match closed.why {
                     Suppression::ActiveInterval => MutedBy::Outside(names),
                     _ => MutedBy::During(names),
                 }
             }
-            Self::Alert(_) => MutedBy::Inhibition(named(&inhibitor.unwrap_or_default(), alert)),
-        })
+            Self::Inhibition(_) => {
+                MutedBy::Inhibition(named(&inhibitor.unwrap_or_default(), alert))
+            }
+        }
     }
 }
 

@@ -11,11 +11,15 @@ use tocsin_core::report::Report;
 use tocsin_core::time;
 
 use super::Handle;
-use crate::engine::read::outages::{FoundOutages, OutageView};
+use crate::engine::read::backlog::IntegrationName;
+use crate::engine::read::outage_view::OutageView;
+use crate::engine::read::outages::FoundOutages;
 use crate::engine::tables::history::{Failing, HistoryTable};
 use crate::engine::tables::nflog::LogTable;
 use crate::engine::tables::pairs::Iter as PairIter;
-use crate::engine::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable, timeline_key};
+use crate::engine::tables::timeline::{
+    AlertTimeline, TimelineCandidate, TimelineKey, TimelineTable, timeline_key,
+};
 
 const LATE_END_MAX: Duration = Duration::from_secs(5 * 60);
 
@@ -64,10 +68,10 @@ impl Handle {
         receiver: &str,
         holds: impl Fn(PairIter<'_>, &str) -> bool,
     ) -> FoundOutages {
-        self.shared.outages(period, None, &self.heartbeat_matchers(), |labels, target, summary| {
-            (receiver.is_empty() || receiver == target)
+        self.shared.outages(period, None, &self.heartbeat_matchers(), |labels, own, timeline| {
+            timeline.concerns(own, receiver)
                 && matchers.iter().all(|matcher| matcher.filters(&labels))
-                && holds(labels, summary)
+                && holds(labels, timeline.summary())
         })
     }
 
@@ -106,21 +110,21 @@ impl Handle {
         self.shared.describe_outage(outage)
     }
 
-    /// Up to `max` timelines whose labels and receiver `wanted` accepts, the last changed first.
+    /// Up to `max` timelines that `wanted` accepts, the last changed first.
     #[must_use]
     pub fn find_timelines(
         &self,
         max: usize,
-        wanted: impl Fn(&Labels, &str) -> bool,
+        wanted: impl Fn(&TimelineCandidate<'_>) -> bool,
     ) -> Vec<TimelineKey> {
         self.shared.find_timelines(max, wanted)
     }
 
-    /// The last week of the alerts whose labels and receiver `wanted` accepts, summed by the
-    /// labels that `by` names.
+    /// The last week of the alerts whose labels `wanted` accepts, summed by the labels that `by`
+    /// names. An empty `receiver` stands for all.
     #[must_use]
-    pub fn report(&self, by: &str, wanted: impl Fn(&Labels, &str) -> bool) -> Report {
-        self.shared.report(by, wanted)
+    pub fn report(&self, by: &str, receiver: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
+        self.shared.report(by, receiver, wanted)
     }
 
     /// Notifications begun for a receiver since the start, and those of them that were given up.
@@ -156,7 +160,12 @@ impl Handle {
                 succeeded_at < Some(failure.at) && failure.counts(integration.endpoint, false, now)
             });
 
-            Some(LastResult { integration: addressee.name(), sent, failing })
+            let name = IntegrationName {
+                receiver: receiver.to_owned(),
+                is_fallback: integration.is_fallback(),
+                integration: addressee.name(),
+            };
+            Some(LastResult { name, sent, failing })
         });
         results.collect()
     }
@@ -164,8 +173,7 @@ impl Handle {
 
 /// What an integration has last done, in any group and on any node.
 pub(crate) struct LastResult {
-    /// Such as `slack 2` or `fallback email`.
-    pub(crate) integration: String,
+    pub(crate) name: IntegrationName,
     pub(crate) sent: Option<Timestamp>,
     /// A recent failure. Only the backlog knows an older one whose message is still owed.
     pub(crate) failing: Option<Failing>,

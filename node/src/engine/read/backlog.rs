@@ -12,9 +12,10 @@ use tocsin_core::time;
 use tocsin_service::health::{DeliveryCounts, Flow};
 
 use super::deliveries::DeliveryReader;
-use super::deliveries::state::{Delivery, DeliveryState, Mute, Target};
+use super::deliveries::state::{Delivery, DeliveryState, Target};
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
+use crate::engine::state::mute::Mute;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::history::Failing;
 
@@ -29,8 +30,16 @@ pub(crate) struct Backlog {
     pub(crate) counts: DeliveryCounts,
     /// Includes resolved alerts.
     pub(crate) stored_alerts: usize,
-    /// By the names of receiver and integration.
-    pub(crate) undelivered: BTreeMap<(String, String), Undelivered>,
+    pub(crate) undelivered: BTreeMap<IntegrationName, Undelivered>,
+}
+
+/// An integration of a receiver, or of that receiver's fallback.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct IntegrationName {
+    pub(crate) receiver: String,
+    pub(crate) is_fallback: bool,
+    /// Such as `slack 2` or `fallback email`.
+    pub(crate) integration: String,
 }
 
 /// The unmuted alerts that are owed to one integration.
@@ -175,13 +184,17 @@ impl Census<'_> {
     }
 
     fn undelivered(&mut self, target: &Target) -> &mut Undelivered {
-        let names = (target.receiver.to_string(), target.integration.clone());
+        let name = IntegrationName {
+            receiver: target.receiver.to_string(),
+            is_fallback: target.fallback.is_some(),
+            integration: target.integration.clone(),
+        };
 
-        self.backlog.undelivered.entry(names).or_default()
+        self.backlog.undelivered.entry(name).or_default()
     }
 
     fn add_fallbacks(&mut self, active: &ActiveConfig) {
-        for ((receiver, _), owed) in &mut self.backlog.undelivered {
+        for (IntegrationName { receiver, .. }, owed) in &mut self.backlog.undelivered {
             let fallback = active.integrations(receiver).iter().find(|one| one.is_fallback());
             let Some(name) = fallback.map(|one| &one.receiver) else { continue };
 

@@ -4,6 +4,7 @@ pub(super) mod acknowledged;
 pub(super) mod backlog;
 pub(super) mod deliveries;
 pub(super) mod known;
+pub(super) mod outage_view;
 pub(super) mod outages;
 mod preview;
 pub(super) mod query;

@@ -1,22 +1,21 @@
-//! Finds the outages of a period, and describes them for the API and the web UI.
+//! Finds the outages of a period.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matchers;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
-use tocsin_core::timeline::{self, EndCause, Event, EventKind, Observation, Timeline};
+use tocsin_core::timeline::{self, Event, EventKind, Observation, Timeline};
 
 use crate::engine::state::Shared;
 use crate::engine::tables::pairs::Iter as PairIter;
-use crate::engine::tables::timeline::{AlertTimeline, TimelineSketch, timeline_key};
+use crate::engine::tables::timeline::TimelineSketch;
 use crate::message::CRITICAL_RANK_MAX;
 
 /// The outages of a period.
@@ -40,86 +39,6 @@ pub struct FoundOutages {
     pub expired: Option<Period>,
 }
 
-/// An outage as people and programs read it.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OutageView {
-    /// The receiver of the group.
-    pub receiver: String,
-    /// The labels of the group.
-    pub labels: BTreeMap<String, String>,
-    /// Of its most severe alert, as `severity`, `summary` and `fingerprint` are.
-    pub name: String,
-    /// May be empty.
-    pub severity: String,
-    /// Cut short; empty in what earlier releases have stored.
-    pub summary: String,
-    /// Leads to the alert's page.
-    pub fingerprint: String,
-    /// The number of its alerts.
-    pub alerts: usize,
-    /// When its first alert fired.
-    pub starts_at: Timestamp,
-    /// When its last alert ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ends_at: Option<Timestamp>,
-    /// `firing`, `resolved`, `expired`, or `ended` if the cause is not known.
-    pub state: String,
-    /// The receiver's integrations that were notified.
-    pub notified: Vec<String>,
-    /// The same for the receiver's fallback.
-    pub fallback_notified: Vec<String>,
-    /// Who has acknowledged alerts.
-    pub acknowledged_by: Vec<String>,
-    /// `silenced`, `inhibited` or `muted`, if alerts were.
-    pub mutes: Vec<String>,
-    /// Some of its events are no longer known.
-    pub incomplete: bool,
-    /// Its last alert has arrived only as a resolution.
-    #[serde(default)]
-    pub arrived_after_end: bool,
-}
-
-impl OutageView {
-    /// Who was notified, or why nobody was.
-    #[must_use]
-    pub fn notified_text(&self) -> String {
-        let receiver = &self.receiver;
-        let own = format!("{receiver} by {}", self.notified.join(", "));
-        let fallback =
-            format!("the fallback of {receiver} by {}", self.fallback_notified.join(", "));
-
-        let text = match (self.notified.is_empty(), self.fallback_notified.is_empty()) {
-            (false, true) => own,
-            (false, false) => format!("{own}; {fallback}"),
-            (true, false) => format!("only {fallback}"),
-            (true, true) if self.incomplete => format!("no longer known ({receiver})"),
-            (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
-            (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
-        };
-
-        if self.arrived_after_end { format!("{text}; {}", timeline::MISSED) } else { text }
-    }
-
-    /// How the outage has ended.
-    #[must_use]
-    pub fn end_text(&self) -> &str {
-        match self.state.as_str() {
-            "resolved" => "resolved by its source",
-            "expired" => timeline::EXPIRED,
-            "firing" => "still firing",
-            _ => "resolved or expired",
-        }
-    }
-
-    /// How long the outage has lasted, in words.
-    #[must_use]
-    pub fn length_text(&self, now: Timestamp) -> String {
-        let length = time::span(time::since(self.ends_at.unwrap_or(now), self.starts_at));
-        if self.incomplete { format!("at least {length}") } else { length }
-    }
-}
-
 impl Shared {
     /// See [`crate::engine::Handle::outages`].
     pub(in crate::engine) fn outages(
@@ -127,7 +46,7 @@ impl Shared {
         period: Period,
         group: Option<u64>,
         heartbeat_matchers: &[Matchers],
-        wanted: impl Fn(PairIter<'_>, &str, &str) -> bool,
+        wanted: impl Fn(PairIter<'_>, &str, &Timeline) -> bool,
     ) -> FoundOutages {
         let active = self.active.load_full();
         let routes = Vec::from_iter(active.routes().iter().map(|(_, route)| route));
@@ -144,11 +63,11 @@ impl Shared {
 
         // Only the filter sees the labels.
         let heartbeats = RefCell::new(HashSet::new());
-        let wanted = |labels: PairIter<'_>, receiver: &str, summary: &str| {
+        let wanted = |labels: PairIter<'_>, receiver: &str, timeline: &Timeline| {
             if is_heartbeat(heartbeat_matchers, &labels) {
                 heartbeats.borrow_mut().insert(Labels::new(labels.clone()).fingerprint());
             }
-            wanted(labels, receiver, summary)
+            wanted(labels, receiver, timeline)
         };
 
         // The outages of a single group are never folded.
@@ -163,7 +82,7 @@ impl Shared {
                 .or_insert_with_key(|receiver| (only_escalates(receiver), discards(receiver)));
             if is_escalation {
                 // An escalation that never came is no outage of its own.
-                if !sketch.timeline.was_notified() {
+                if sketch.timeline.notifications().next().is_none() {
                     return;
                 }
                 found.escalation_groups.insert(sketch.group);
@@ -259,46 +178,6 @@ impl Shared {
         }
         gaps
     }
-
-    /// See [`crate::engine::Handle::describe_outage`].
-    pub(in crate::engine) fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
-        let alert: Fingerprint = outage.lead.1;
-        let stored = self.tables.timelines.get(&timeline_key(alert, outage.group))?;
-        let AlertTimeline { labels, group_labels, receiver, timeline, .. } = stored;
-
-        let integrations = outage.notified.iter().map(|name| &**name);
-        let own = integrations.clone().filter(|name| timeline::of_fallback(name).is_none());
-        let name =
-            if outage.lead.2.is_empty() { alert.to_string() } else { outage.lead.2.to_string() };
-
-        Some(OutageView {
-            receiver: receiver.into(),
-            labels: group_labels.iter().map(|(name, value)| (name.into(), value.into())).collect(),
-            name: if outage.has_other_names { name + " and others" } else { name },
-            severity: labels.get("severity").to_owned(),
-            summary: timeline.summary().to_owned(),
-            fingerprint: alert.to_string(),
-            alerts: outage.alerts.len(),
-            starts_at: outage.starts_at,
-            ends_at: outage.end.map(|(at, _)| at),
-            state: match outage.end {
-                None => "firing",
-                Some((_, EndCause::Resolved | EndCause::Missed)) => "resolved",
-                Some((_, EndCause::Expired)) => "expired",
-                Some((_, EndCause::Unknown)) => "ended",
-            }
-            .to_owned(),
-            notified: own.map(str::to_owned).collect(),
-            fallback_notified: integrations
-                .filter_map(timeline::of_fallback)
-                .map(str::to_owned)
-                .collect(),
-            acknowledged_by: outage.owners.iter().map(ToString::to_string).collect(),
-            mutes: outage.mutes.iter().map(ToString::to_string).collect(),
-            incomplete: outage.is_incomplete,
-            arrived_after_end: outage.end.is_some_and(|(_, cause)| cause == EndCause::Missed),
-        })
-    }
 }
 
 /// Whether an alert is critical, was notified within the period, or has changed within the period
@@ -306,7 +185,7 @@ impl Shared {
 fn is_notable(timeline: &Timeline, rank: u8, is_discarded: bool, period: Period) -> bool {
     let is_within = |event: &&Event| (period.from..=period.to).contains(&event.at);
     let is_news = |event: &Event| match event.kind {
-        EventKind::Notified { .. } => true,
+        EventKind::Notified(_) => true,
         EventKind::Fired | EventKind::Ended(_) => !is_discarded,
         EventKind::Muted(_) | EventKind::Unmuted { .. } => false,
     };
@@ -337,8 +216,8 @@ fn is_in_repeats(timeline: &Timeline, period: Period) -> bool {
     let mut is_muted = false;
 
     for event in timeline.events().iter().filter(|event| event.at <= period.to) {
-        match event.kind {
-            EventKind::Notified { resolved, .. } => is_notified = !resolved,
+        match &event.kind {
+            EventKind::Notified(message) => is_notified = !message.resolved,
             EventKind::Ended(_) => is_notified = false,
             EventKind::Muted(_) => is_muted |= event.at <= period.from,
             EventKind::Unmuted { .. } => is_muted = false,
@@ -359,6 +238,8 @@ fn dropped_within(timeline: &Timeline, period: Period) -> Option<Period> {
 
 #[cfg(test)]
 mod tests {
+    use tocsin_core::timeline::{EndCause, Notification};
+
     use super::*;
 
     fn at(hour: i64) -> Timestamp {
@@ -375,7 +256,7 @@ mod tests {
         let ended = |hour| Event { at: at(hour), kind: EventKind::Ended(EndCause::Resolved) };
         let notified = |hour| Event {
             at: at(hour),
-            kind: EventKind::Notified { integration: "slack".into(), resolved: false },
+            kind: EventKind::Notified(Notification::delivered("slack")),
         };
 
         for (name, events, rank, is_discarded, expected) in [
@@ -411,7 +292,7 @@ mod tests {
     fn a_muted_alert_is_in_no_repeat() {
         let events = [
             (1, EventKind::Fired),
-            (1, EventKind::Notified { integration: "slack".into(), resolved: false }),
+            (1, EventKind::Notified(Notification::delivered("slack"))),
             (10, EventKind::Muted(timeline::MutedBy::During("night".into()))),
             (20, EventKind::Unmuted { by: "".into() }),
         ];

@@ -9,7 +9,7 @@ use tocsin_core::resolution;
 use tocsin_core::timeline::{EndCause, MutedBy, Observation, Timeline};
 
 use crate::engine::state::Shared;
-use crate::engine::tables::timeline::{AlertTimeline, TimelineKey};
+use crate::engine::tables::timeline::{AlertTimeline, TimelineCandidate, TimelineKey};
 
 impl Shared {
     /// Adds the end of an alert that no flush has found yet.
@@ -58,7 +58,7 @@ impl Shared {
     pub(in crate::engine) fn find_timelines(
         &self,
         max: usize,
-        wanted: impl Fn(&Labels, &str) -> bool,
+        wanted: impl Fn(&TimelineCandidate<'_>) -> bool,
     ) -> Vec<TimelineKey> {
         let changes = self.acknowledged().into_iter().map(|one| {
             (one.alert, one.silence.updated_at.max(one.resolved_at.unwrap_or_default()))
@@ -70,13 +70,14 @@ impl Shared {
     pub(in crate::engine) fn report(
         &self,
         by: &str,
-        wanted: impl Fn(&Labels, &str) -> bool,
+        receiver: &str,
+        wanted: impl Fn(&Labels) -> bool,
     ) -> Report {
         let now = self.clock.now();
-        let mut report = Report::new(by, now);
+        let mut report = Report::new(by, now).for_receiver(receiver);
 
         self.tables.timelines.each_alert(|timelines| {
-            let timelines = timelines.into_iter().filter(|one| wanted(&one.labels, &one.receiver));
+            let timelines = timelines.into_iter().filter(|one| wanted(&one.labels));
             let timelines = Vec::from_iter(timelines.map(|one| self.current_timeline(one)));
             let Some(AlertTimeline { labels, .. }) = timelines.first() else { return };
 

@@ -7,6 +7,7 @@ pub(super) mod horizons;
 pub(super) mod ledgers;
 pub(super) mod limits;
 pub(in crate::engine) mod losses;
+pub(super) mod mute;
 pub(super) mod owner_actions;
 mod shared;
 

@@ -102,6 +102,32 @@ pub struct AlertTimeline {
     pub timeline: Timeline,
 }
 
+/// A timeline as a filter sees it. Its events are decoded only if the filter needs them.
+pub struct TimelineCandidate<'a> {
+    /// The alert.
+    pub labels: Labels,
+    receiver: &'a str,
+    row: &'a TimelineRow,
+}
+
+impl TimelineCandidate<'_> {
+    /// See [`Timeline::concerns`].
+    #[must_use]
+    pub fn concerns(&self, wanted: &str) -> bool {
+        let may_name = || memchr::memmem::find(self.row.data.parts().1, wanted.as_bytes());
+
+        wanted.is_empty()
+            || wanted == self.receiver
+            || (may_name().is_some() && self.row.timeline().concerns(self.receiver, wanted))
+    }
+
+    /// See [`Timeline::summary`].
+    #[must_use]
+    pub fn summary(&self) -> String {
+        self.row.timeline().summary().to_owned()
+    }
+}
+
 /// The part of an [`AlertTimeline`] that is cheap to read.
 pub(in crate::engine) struct TimelineSketch {
     pub(in crate::engine) alert: Fingerprint,
@@ -144,13 +170,13 @@ impl TimelineTable {
         self.lock().get(key)
     }
 
-    /// Up to `max` of those whose labels and receiver `wanted` accepts, the last changed first.
+    /// Up to `max` of those that `wanted` accepts, the last changed first.
     /// `changes` has the times of changes to alerts that may not be written yet.
     pub(in crate::engine) fn find(
         &self,
         max: usize,
         changes: &HashMap<Fingerprint, Timestamp>,
-        wanted: impl Fn(&Labels, &str) -> bool,
+        wanted: impl Fn(&TimelineCandidate<'_>) -> bool,
     ) -> Vec<TimelineKey> {
         let order = |(key, row): (&TimelineKey, &TimelineRow)| {
             let changed = alert_of(key).and_then(|alert| changes.get(&alert));
@@ -166,7 +192,7 @@ impl TimelineTable {
                 rows.rows.get(key).is_some_and(|row| {
                     let mut texts = rows.pairs.iter(row.data.parts().0);
                     let receiver = texts.next().map_or("", |(receiver, _)| receiver);
-                    wanted(&texts.collect(), receiver)
+                    wanted(&TimelineCandidate { labels: texts.collect(), receiver, row })
                 })
             };
             found.extend(chunk.iter().filter(fits).map(|(_, key)| *key).take(max - found.len()));
@@ -177,12 +203,12 @@ impl TimelineTable {
         found
     }
 
-    /// Visits those whose labels, receiver and summary `wanted` accepts. `visit` runs without the
+    /// Visits those whose labels, receiver and events `wanted` accepts. `visit` runs without the
     /// lock.
     pub(in crate::engine) fn each_sketch(
         &self,
         group: Option<u64>,
-        wanted: impl Fn(Iter<'_>, &str, &str) -> bool,
+        wanted: impl Fn(Iter<'_>, &str, &Timeline) -> bool,
         mut visit: impl FnMut(TimelineSketch),
     ) {
         let sketch = |rows: &TimelineRows, key: &TimelineKey| {
@@ -190,7 +216,7 @@ impl TimelineTable {
             let mut labels = rows.pairs.iter(row.data.parts().0);
             let (receiver, _) = labels.next()?;
             let timeline = Some(row.timeline())
-                .filter(|timeline| wanted(labels.clone(), receiver, timeline.summary()))?;
+                .filter(|timeline| wanted(labels.clone(), receiver, timeline))?;
 
             Some(TimelineSketch {
                 alert: alert_of(key)?,
@@ -502,8 +528,9 @@ pub(in crate::engine) fn events(timeline: &Timeline) -> Vec<TimelineEventBody> {
             EventKind::Muted(MutedBy::Outside(names)) => body(4, names),
             EventKind::Muted(MutedBy::Inhibition(alert)) => body(5, alert),
             EventKind::Unmuted { by } => body(6, by),
-            EventKind::Notified { integration, resolved: false } => body(7, integration),
-            EventKind::Notified { integration, resolved: true } => body(8, integration),
+            EventKind::Notified(message) => {
+                TimelineEventBody { after_ms, ..TimelineEventBody::of_message(message) }
+            }
         }
     };
     timeline.events().iter().map(event).collect()
@@ -529,7 +556,6 @@ fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
     let (mut at_ms, mut events) = (0_i64, Vec::with_capacity(story.events.len()));
     for body in story.events {
         at_ms = at_ms.saturating_add(body.after_ms);
-        let by = body.by.into();
         let kind = match body.kind {
             0 => EventKind::Fired,
             1 => EventKind::Ended(match body.cause {
@@ -540,16 +566,16 @@ fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
             }),
             2 => EventKind::Muted(MutedBy::Silence {
                 id: body.silence.into(),
-                by,
+                by: body.by.into(),
                 until: moment(body.until_ms)?,
                 comment: body.comment.into(),
                 is_acknowledgement: body.is_acknowledgement,
             }),
-            3 => EventKind::Muted(MutedBy::During(by)),
-            4 => EventKind::Muted(MutedBy::Outside(by)),
-            5 => EventKind::Muted(MutedBy::Inhibition(by)),
-            6 => EventKind::Unmuted { by },
-            7 | 8 => EventKind::Notified { integration: by, resolved: body.kind == 8 },
+            3 => EventKind::Muted(MutedBy::During(body.by.into())),
+            4 => EventKind::Muted(MutedBy::Outside(body.by.into())),
+            5 => EventKind::Muted(MutedBy::Inhibition(body.by.into())),
+            6 => EventKind::Unmuted { by: body.by.into() },
+            7 | 8 => EventKind::Notified(body.message()),
             _ => continue,
         };
         events.push(Event { at: moment(at_ms)?, kind });

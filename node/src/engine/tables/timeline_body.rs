@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use prost::Message;
+use tocsin_core::nflog::FALLBACK_PREFIX;
+use tocsin_core::timeline::{Notification, Outcome, Recipient};
 
 use super::body::{LABELS, PairRef, put_bytes, put_pairs, put_text, short_lived};
 
@@ -104,4 +106,64 @@ pub(in crate::engine) struct TimelineEventBody {
     /// Of an end: 0 not known, 1 resolved by its source, 2 expired, 3 arrived after its end.
     #[prost(uint32, tag = "8")]
     pub(in crate::engine) cause: u32,
+    /// The name of the fallback that got the message.
+    #[prost(string, tag = "9")]
+    pub(in crate::engine) fallback: String,
+}
+
+/// The outcomes that end the stored name of an integration.
+const OUTCOME_SUFFIXES: [(Outcome, &str); 2] =
+    [(Outcome::DryRun, " (dry run)"), (Outcome::Lost, " (lost in a redirect)")];
+
+impl TimelineEventBody {
+    /// Every release reads the role and the outcome from `by`, as in `fallback slack (dry run)`.
+    pub(super) fn of_message(message: &Notification) -> Self {
+        let Recipient { fallback, integration } = &message.recipient;
+        let prefix = if fallback.is_some() { FALLBACK_PREFIX } else { "" };
+        let suffix = OUTCOME_SUFFIXES.iter().find(|(outcome, _)| *outcome == message.outcome);
+
+        Self {
+            kind: if message.resolved { 8 } else { 7 },
+            by: [prefix, integration, suffix.map_or("", |(_, suffix)| suffix)].concat(),
+            fallback: fallback.as_deref().unwrap_or_default().to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// The reverse of [`TimelineEventBody::of_message`].
+    pub(super) fn message(&self) -> Notification {
+        let split =
+            |(outcome, suffix): &(Outcome, &str)| Some((*outcome, self.by.strip_suffix(suffix)?));
+        let (outcome, name) =
+            OUTCOME_SUFFIXES.iter().find_map(split).unwrap_or((Outcome::Delivered, &self.by));
+
+        let of_fallback = name.strip_prefix(FALLBACK_PREFIX);
+        let recipient = Recipient {
+            fallback: of_fallback.map(|_| self.fallback.as_str().into()),
+            integration: of_fallback.unwrap_or(name).into(),
+        };
+        Notification { recipient, outcome, resolved: self.kind == 8 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_stored_in_the_words_of_earlier_releases() {
+        for (by, fallback, outcome) in [
+            ("slack 2", None, Outcome::Delivered),
+            ("slack 2 (dry run)", None, Outcome::DryRun),
+            ("fallback slack 2", Some("backup"), Outcome::Delivered),
+            ("fallback slack 2 (lost in a redirect)", Some(""), Outcome::Lost),
+        ] {
+            let recipient =
+                Recipient { fallback: fallback.map(Into::into), integration: "slack 2".into() };
+            let message = Notification { recipient, outcome, resolved: false };
+
+            let stored = TimelineEventBody::of_message(&message);
+            assert_eq!((&*stored.by, stored.message()), (by, message));
+        }
+    }
 }

@@ -269,7 +269,12 @@ async fn a_history_full_of_firing_alerts_delays_no_page_and_records_it_later() {
     for _ in 0..6 {
         wait(&world, &[&node], hms(0, 15, 0)).await;
     }
-    assert!(node.handle.timelines().of(fingerprint("Tonight"))[0].timeline.was_notified());
+    assert!(
+        node.handle.timelines().of(fingerprint("Tonight"))[0]
+            .timeline
+            .notifications()
+            .any(|(_, one)| one.notified().is_some())
+    );
 }
 
 /// Creates a silence of 50 kB.
@@ -304,8 +309,13 @@ async fn bulk_requests_are_refused_first_and_a_person_last() {
     let alerts = node.handle.find_alerts(&AlertQuery::default());
     let acknowledge = async |hours| {
         let ends_at = time::add(node.handle.now(), hms(hours, 0, 0));
-        let request =
-            AckRequest { by: "ann".into(), reason: String::new(), ends_at, take_over: false };
+        let request = AckRequest {
+            by: "ann".into(),
+            reason: String::new(),
+            token: String::new(),
+            ends_at,
+            take_over: false,
+        };
         node.handle.acknowledge(&Actor::node(), alerts.clone(), &request).await.unwrap()
     };
     let first = acknowledge(1).await;

@@ -243,7 +243,7 @@ async fn a_delivery_by_its_own_route_ends_the_failure_of_a_fallback() {
         start("{matchers: [alertname=Own], receiver: backup},", &["*=backup"]).await;
     let is_failing = || {
         let results = node.handle.last_results("team");
-        results.iter().any(|one| one.integration == "fallback webhook" && one.failing.is_some())
+        results.iter().any(|one| one.name.is_fallback && one.failing.is_some())
     };
 
     world.sink.answer_by_text("Down", 401);
@@ -259,7 +259,14 @@ async fn a_delivery_by_its_own_route_ends_the_failure_of_a_fallback() {
 #[tokio::test(start_paused = true)]
 async fn a_fallback_that_refused_a_resolution_lacks_nothing_once_the_alert_fires_again() {
     let (world, node) = start("", &["team=backup"]).await;
-    let failing = || node.handle.backlog().undelivered.into_keys().collect::<Vec<_>>();
+    let failing = || {
+        node.handle
+            .backlog()
+            .undelivered
+            .into_keys()
+            .map(|name| (name.receiver, name.integration))
+            .collect::<Vec<_>>()
+    };
     world.run(&[&node], hms(0, 1, 0)).await;
     world.sink.answer_by_text(TEAM, 200);
     world.run(&[&node], hms(0, 1, 0)).await;

@@ -120,8 +120,13 @@ fn acknowledging_and_taking_over_all_alerts() {
 
             for (by, expected) in [("ann", AckEffect::Acknowledged), ("bob", AckEffect::TakenOver)]
             {
-                let request =
-                    AckRequest { by: by.into(), reason: String::new(), ends_at, take_over: true };
+                let request = AckRequest {
+                    by: by.into(),
+                    reason: String::new(),
+                    token: String::new(),
+                    ends_at,
+                    take_over: true,
+                };
                 let results =
                     handle.acknowledge(&Actor::node(), alerts.clone(), &request).await.unwrap();
 

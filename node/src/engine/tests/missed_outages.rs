@@ -59,7 +59,7 @@ async fn a_resent_resolution_is_caught_up_once_and_the_history_says_so() {
     let stored = node.shared.tables.timelines.of(alert).remove(0);
     let lines = Vec::from_iter(stored.timeline.lines("pager").map(|line| line.to_string()));
     assert_eq!(lines[..2], ["fired", "ended; the outage arrived only after its end"]);
-    assert!(stored.timeline.was_notified());
+    assert!(stored.timeline.notifications().any(|(_, one)| one.notified().is_some()));
 
     node.kill().await;
     let node = world.node_on_disk("one").await;

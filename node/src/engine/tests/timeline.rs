@@ -1,7 +1,6 @@
 //! The timelines of alerts, as looks write them.
 
 use tocsin_cluster::{Table as _, kind};
-use tocsin_core::label::Labels;
 
 use super::receiver::SLOW;
 use super::world::{TestNode, World, hms};
@@ -28,7 +27,7 @@ inhibit_rules:
 
 /// What happened to the alerts of that name, by their labels and receivers.
 fn timelines(node: &TestNode, name: &str) -> Vec<String> {
-    let wanted = |labels: &Labels, _: &str| labels.get("alertname") == name;
+    let wanted = |one: &crate::engine::TimelineCandidate<'_>| one.labels.get("alertname") == name;
     let keys = node.handle.find_timelines(usize::MAX, wanted);
     let timelines = keys.iter().filter_map(|key| node.handle.timelines().get(key));
     let text = |timeline: AlertTimeline| {
@@ -88,7 +87,7 @@ async fn a_timeline_is_written_when_something_happens_and_kept_while_nothing_doe
     let node = world.node().await;
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(1, 0, 0)).await;
-    let key = node.handle.find_timelines(1, |_, _| true)[0];
+    let key = node.handle.find_timelines(1, |_| true)[0];
     let record = || node.shared.tables.timelines.read(&key).unwrap();
     let first = record();
     world.run(&[&node], hms(3 * 24, 0, 0)).await;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use tocsin_cluster::{Durability, Writer};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ownership::{AckEffect, AckRequest};
-use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
+use tocsin_core::silence::{Edit, InvalidSilence, Silence, SilenceInput, State};
 use tocsin_core::{firing_period, resolution};
 use tracing::warn;
 
@@ -121,14 +121,23 @@ impl Shared {
                 continue;
             }
 
-            let effect =
-                request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)));
+            let content = format!("{} {}", labels.fingerprint(), request.by);
+            let input = SilenceInput {
+                new_id: silence_edits::derived_id(&request.token, &content),
+                ..request.input(&labels, current.as_deref())
+            };
+
+            let effect = match silence_edits::is_repeated(self, &input) {
+                true => AckEffect::Unchanged,
+                false => {
+                    request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)))
+                }
+            };
             if effect == AckEffect::Unchanged {
                 results.accepted.extend(current.map(|silence| (effect, silence)));
                 continue;
             }
 
-            let input = request.input(&labels, current.as_deref());
             match silence_edits::store(self, writer, audit, input, now, &mut batch) {
                 Ok(edit) => {
                     let stored = self.tables.silences.get(&edit.silence().id, Timestamp::MIN);

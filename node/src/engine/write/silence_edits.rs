@@ -11,6 +11,7 @@ use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceI
 use tocsin_core::time;
 use tocsin_service::host;
 use tracing::info;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::ingest::RECORD_MAX_BYTES;
 use crate::access::{Actor, SilenceAudit};
@@ -73,6 +74,22 @@ impl SilenceError {
     }
 }
 
+/// The ID of the silence that a form with this token creates for this content. Empty without a
+/// token. See [`SilenceInput::new_id`].
+pub(crate) fn derived_id(token: &str, content: &str) -> Box<str> {
+    if token.is_empty() {
+        return Box::default();
+    }
+
+    let hash = xxh3_128(format!("{token}\n{content}").as_bytes());
+    uuid::Builder::from_random_bytes(hash.to_be_bytes()).into_uuid().to_string().into()
+}
+
+/// Whether an earlier request has created the input's silence.
+pub(super) fn is_repeated(shared: &Shared, input: &SilenceInput) -> bool {
+    shared.tables.silences.stored(&input.new_id).is_some()
+}
+
 /// See [`crate::engine::Handle::set_silence_as`].
 pub(in crate::engine) async fn set(
     shared: &Shared,
@@ -86,11 +103,15 @@ pub(in crate::engine) async fn set(
 
     let now = shared.clock.now();
     let mut audit = SilenceAudit::new(actor);
+    let new_id = input.new_id.clone();
     let write = |writer: &mut Writer<'_>| {
-        store(shared, writer, &mut audit, input, now, &mut EditBatch::default())
+        (!is_repeated(shared, &input))
+            .then(|| store(shared, writer, &mut audit, input, now, &mut EditBatch::default()))
     };
-    let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
-        shared.cluster.write(Durability::Silences, write).await;
+    let (Some(edit), outcome) = shared.cluster.write(Durability::Silences, write).await else {
+        return Ok(SilenceSet { id: new_id, degraded: false });
+    };
+
     let edit = edit.map_err(|error| match error {
         InvalidSilence::NotFound => SilenceError::NotFound,
         other => SilenceError::Invalid(other),
@@ -114,6 +135,10 @@ pub(in crate::engine) async fn replace(
     let mut audit = SilenceAudit::new(actor);
 
     let write = |writer: &mut Writer<'_>| {
+        if let Some(input) = inputs.iter().find(|input| is_repeated(shared, input)) {
+            return Ok((input.new_id.clone(), Vec::new(), Vec::new()));
+        }
+
         let now = shared.clock.now();
         let stored = |id: &str| shared.tables.silences.get(id, shared.silences_since());
         let is_expired = |id: &str| stored(id).is_some_and(|one| one.state(now) == State::Expired);
@@ -141,7 +166,7 @@ pub(in crate::engine) async fn replace(
     let (id, edits, ended) = result?;
     edits.iter().for_each(|edit| report_edit(shared, edit));
     ended.iter().for_each(|ended| report_end(shared, ended));
-    Ok(SilenceSet { id, degraded: degraded(outcome)? })
+    Ok(SilenceSet { id, degraded: !edits.is_empty() && degraded(outcome)? })
 }
 
 /// See [`crate::engine::Handle::extend_silences_as`].

@@ -7,7 +7,7 @@
 
 use crate::sim::config::RESOLVE_TIMEOUT;
 use crate::sim::scenario::{Ms, SECOND, Scenario};
-use crate::sim::trace::{Answer, Call, Request, Trace};
+use crate::sim::trace::{Answer, Call, HistoryAnswer, Request, Trace};
 
 /// Enough for a response to reach every node's ledger.
 const SETTLE: Ms = 2 * SECOND;
@@ -24,7 +24,18 @@ pub(in crate::sim) fn wrong_answers(scenario: &Scenario, trace: &Trace) -> Vec<S
     };
 
     let wrong = trace.answers.iter().filter(|answer| !is_right(scenario, trace, answer));
-    wrong.map(describe).collect()
+    let in_history = trace.history.iter().filter(|answer| !is_confirmed(trace, answer));
+    wrong.map(describe).chain(in_history.map(|answer| format!("{answer:?}"))).collect()
+}
+
+/// Whether the receiver has accepted one of the alerts as firing.
+fn is_confirmed(trace: &Trace, answer: &HistoryAnswer) -> bool {
+    trace.requests.iter().any(|request| {
+        request.status == 200
+            && request.has_response
+            && answer.endpoints.as_ref().is_none_or(|all| all.contains(&request.endpoint))
+            && answer.alerts.iter().any(|alert| request.firing.contains(alert))
+    })
 }
 
 fn is_right(scenario: &Scenario, trace: &Trace, answer: &Answer) -> bool {

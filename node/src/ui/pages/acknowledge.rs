@@ -2,7 +2,7 @@
 //!
 //! A button's name is its [`AckAction`]. Its value selects alerts: fingerprints between commas,
 //! `selected` for the ticked rows, `owner-NAME`, that of [`Undo`], or a word that its page knows,
-//! such as `all`.
+//! such as `all`. The fields `shown`, as `VERSION@VALUE`, name the acknowledgements of the page.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -22,6 +22,7 @@ use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
+use super::withdraw;
 use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
@@ -112,6 +113,8 @@ pub(super) struct AckButton {
     pub(super) value: String,
     /// When the button's page was rendered; later alerts are not covered.
     pub(super) seen: Timestamp,
+    /// See [`labels::ShownAck::version`].
+    pub(super) version: Option<i64>,
 }
 
 /// Lists alerts, and asks for name, duration and comment.
@@ -127,8 +130,9 @@ pub(super) struct AcknowledgePage<'a> {
     pub(super) list: OutageList,
     /// Only on the page of a message: the link to the silence form.
     pub(super) silence: Option<String>,
-    /// The button is *Acknowledge all*, which leaves heartbeats out.
-    is_all: bool,
+    /// Only on the page of a message whose alerts have ended: how many of them fire again.
+    pub(super) fires_again: usize,
+    pub(super) leaves_heartbeats: bool,
     /// The labels that all alerts have.
     shared: Vec<Chip>,
     /// The environments in which the alerts differ, including those of folded alerts.
@@ -180,7 +184,8 @@ impl<'a> AcknowledgePage<'a> {
             may_acknowledge_joined: false,
             list: OutageList::default(),
             silence: None,
-            is_all: button.is_all(),
+            fires_again: 0,
+            leaves_heartbeats: button.is_all(),
             shared,
             environments: mixed_environments(&app.engine, alerts),
             name: known_name(request).unwrap_or_default(),
@@ -230,7 +235,9 @@ impl<'a> AcknowledgePage<'a> {
                 && rows.iter().all(|row| row.view.alerts == 1 && row.view.state == state)
         };
 
-        if all_are("resolved") {
+        if self.fires_again > 0 {
+            "These alerts had ended, but fire again"
+        } else if all_are("resolved") {
             "These alerts have resolved"
         } else if all_are("expired") {
             "These alerts have expired"
@@ -278,13 +285,15 @@ pub(crate) async fn on_list(
     body: Incoming,
 ) -> Response<Body> {
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
-    let select = |value: &str, seen| {
+    let select = |button: &AckButton| {
+        let AckButton { value, seen, action, .. } = button;
         if value == ALL {
-            return Some(all_listed(app, &params, seen));
+            return Some(all_listed(app, &params, *seen));
         }
 
         let of = value.strip_prefix("group-").filter(|id| !id.is_empty())?.to_owned();
-        Some(listed(app, &AlertsParams { of, ..params.clone() }, seen))
+        let group = listed(app, &AlertsParams { of, ..params.clone() }, *seen);
+        Some(if *action == AckAction::Withdraw { group } else { without_heartbeats(app, group) })
     };
     act(app, request, params.link(), body, select).await
 }
@@ -304,20 +313,23 @@ pub(super) fn count_all(app: &App, request: &HttpRequest<'_>, params: &AlertsPar
     affected(app, request, AckAction::Acknowledge, all_listed(app, params, request.now)).0.len()
 }
 
-/// As [`listed`], with folded alerts, which match the filter too. Without heartbeats, whose
-/// acknowledgement would trigger a dead man's switch.
+/// As [`listed`], with folded alerts, which match the filter too, and without heartbeats.
 fn all_listed(app: &App, params: &AlertsParams, seen: Timestamp) -> Vec<Fingerprint> {
     let age = if params.age == Age::Recent { Age::Any } else { params.age };
-    let listed = listed(app, &AlertsParams { age, ..params.clone() }, seen);
 
+    without_heartbeats(app, listed(app, &AlertsParams { age, ..params.clone() }, seen))
+}
+
+/// A button for several alerts leaves heartbeats out, or it would trigger a dead man's switch.
+pub(super) fn without_heartbeats(app: &App, alerts: Vec<Fingerprint>) -> Vec<Fingerprint> {
     let matchers = app.engine.heartbeat_matchers();
     let mut heartbeats = HashSet::new();
-    app.engine.each_wanted(&AlertQuery::default(), &listed, |view| {
+    app.engine.each_wanted(&AlertQuery::default(), &alerts, |view| {
         if is_heartbeat(&matchers, &view.alert) {
             heartbeats.insert(view.alert.fingerprint());
         }
     });
-    listed.into_iter().filter(|alert| !heartbeats.contains(alert)).collect()
+    alerts.into_iter().filter(|alert| !heartbeats.contains(alert)).collect()
 }
 
 /// A button of an alert's page.
@@ -330,7 +342,7 @@ pub(crate) async fn on_alert(
     let Ok(fingerprint) = fingerprint.parse::<Fingerprint>() else {
         return not_found(app, request);
     };
-    act(app, request, format!("alerts/{fingerprint}"), body, |_, _| None).await
+    act(app, request, format!("alerts/{fingerprint}"), body, |_| None).await
 }
 
 /// Does what a button says and leads back to its page. `select` reads the page's own values.
@@ -339,7 +351,7 @@ pub(super) async fn act(
     request: &HttpRequest<'_>,
     to: String,
     body: Incoming,
-    select: impl Fn(&str, Timestamp) -> Option<Vec<Fingerprint>>,
+    select: impl Fn(&AckButton) -> Option<Vec<Fingerprint>>,
 ) -> Response<Body> {
     let text = match read_form(app, request, body).await {
         Ok(text) => text,
@@ -351,23 +363,29 @@ pub(super) async fn act(
 
     let button = AckButton::read(&form, to, request.now);
     let action = button.action;
-    let alerts = select(&button.value, button.seen).unwrap_or_else(|| button.alerts(app));
-    let (alerts, out_of_scope) = affected(app, request, action, alerts);
+    let alerts = select(&button).unwrap_or_else(|| button.alerts(app));
+    let (mut alerts, out_of_scope) = affected(app, request, action, alerts);
     if alerts.is_empty() && out_of_scope > 0 {
         return forbidden(app, request, Role::Responder);
     }
 
     let name = known_name(request).unwrap_or(form.last("creator").trim());
+    let ack = read_request(&form, name, action, request.now);
+    if action == AckAction::Acknowledge {
+        alerts.extend(button.value.parse().ok().filter(|alert| is_extended(app, *alert, &ack)));
+    }
 
     let result = if alerts.is_empty() {
         Ok(())
     } else if action == AckAction::Withdraw {
+        let ending = acknowledged(app, &alerts);
+        if let Some(question) = withdraw::question(app, request, (&form, &button), name, &ending) {
+            return question;
+        }
+
         let author = Some(name.to_owned()).filter(|name| !name.is_empty());
         app.engine
-            .withdraw(
-                &Actor { creator: author, ..request.actor.clone() },
-                &acknowledged(app, &alerts),
-            )
+            .withdraw(&Actor { creator: author, ..request.actor.clone() }, &ending)
             .await
             .map(drop)
             .map_err(|error| failure(&error))
@@ -376,8 +394,7 @@ pub(super) async fn act(
         page.preselect(form.last("duration"));
         return answer(request, &page);
     } else {
-        let stored =
-            store(app, request, alerts, &read_request(&form, name, action, request.now)).await;
+        let stored = store(app, request, alerts, &ack).await;
         if button.is_all() {
             add_parameter(&mut back, "undo", &Undo::value(name, request.now, app.engine.now()));
         }
@@ -405,12 +422,21 @@ impl AckButton {
             .into_iter()
             .find(is_pressed)
             .unwrap_or(AckAction::Withdraw);
-        let value = match form.last(action.field()) {
-            SELECTED => Vec::from_iter(form.all("alert")).join(","),
-            value => value.to_owned(),
+        let values = match form.last(action.field()) {
+            SELECTED => Vec::from_iter(form.all("alert")),
+            value => vec![value],
         };
+        let shown = form.all("shown").filter_map(|field| field.split_once('@'));
+        let chosen = HashSet::<_>::from_iter(values.iter().copied());
+        let shown = shown.filter(|(_, value)| chosen.contains(value));
 
-        Self { to, action, value, seen: form.last("seen").parse().unwrap_or(now) }
+        Self {
+            to,
+            action,
+            value: values.join(","),
+            seen: form.last("seen").parse().unwrap_or(now),
+            version: shown.filter_map(|(version, _)| version.parse().ok()).max(),
+        }
     }
 
     /// Whether it is *Acknowledge all* of the alerts page.
@@ -433,6 +459,15 @@ impl AckButton {
     }
 }
 
+/// Whether a fresh form extends the visitor's own acknowledgement. A second click on the same form
+/// would only add seconds.
+fn is_extended(app: &App, alert: Fingerprint, ack: &AckRequest) -> bool {
+    acknowledged(app, &[alert]).iter().any(|one| {
+        *one.silence.created_by == ack.by
+            && time::since(ack.ends_at, one.silence.ends_at).as_secs() >= 60
+    })
+}
+
 /// Buttons for many alerts lead to the page first, whose form has a duration.
 fn needs_confirmation(form: &Query<'_>, action: AckAction) -> bool {
     let value = form.last(action.field());
@@ -452,6 +487,7 @@ fn read_request(form: &Query<'_>, name: &str, action: AckAction, now: Timestamp)
         reason: form.last("comment").trim().to_owned(),
         ends_at: time::add(now, length),
         take_over: action == AckAction::TakeOver,
+        token: form.last("token").to_owned(),
     }
 }
 

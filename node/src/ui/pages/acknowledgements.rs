@@ -87,7 +87,7 @@ pub(crate) async fn post(
     body: Incoming,
 ) -> Response<Body> {
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
-    act(app, request, link_to(&params, params.page), body, |_, _| None).await
+    act(app, request, link_to(&params, params.page), body, |_| None).await
 }
 
 pub(super) fn link_to(params: &AlertsParams, page: usize) -> String {

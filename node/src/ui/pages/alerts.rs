@@ -15,9 +15,10 @@ use tocsin_service::health::answers::{self, Answer};
 use tocsin_service::web::Body;
 
 use super::acknowledge::{Undo, count_all, is_any_permitted};
+use crate::api::alerts_json;
 use crate::app::{App, HttpRequest};
 use crate::engine::{AlertView, Target};
-use crate::message::{UNKNOWN_RANK, severity_rank};
+use crate::message::UNKNOWN_RANK;
 use crate::ui::parts::alert_line::{self, AlertLine};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
@@ -179,6 +180,8 @@ struct SeverityCount {
 /// A filter that is in effect.
 struct Chosen {
     text: String,
+    /// The search field understands the text.
+    is_typed: bool,
     without: String,
 }
 
@@ -222,6 +225,10 @@ struct ShownGroup {
     /// How many of its alerts are acknowledged, and by whom.
     acknowledged: usize,
     owners: String,
+    /// The newest version among its acknowledgements.
+    version: Option<i64>,
+    /// The alerts that its button would acknowledge.
+    unowned: usize,
     key: String,
     /// Whether the visitor may silence and acknowledge any of its alerts.
     is_permitted: bool,
@@ -230,11 +237,6 @@ struct ShownGroup {
 impl ShownGroup {
     fn is_acknowledged(&self) -> bool {
         self.acknowledged == self.count
-    }
-
-    /// The name and the label of the group's button.
-    fn action(&self) -> (&'static str, &'static str) {
-        if self.is_acknowledged() { ("withdraw", "Withdraw") } else { ("take", "I'm on it") }
     }
 
     /// The next escalation among its rows.
@@ -256,8 +258,15 @@ impl ShownGroup {
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
-    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
+    if request.query.last("format") == "json" {
+        let Survey { mut listed, folded, .. } = Survey::take(app, &params);
+        listed.extend(folded);
+        listed.sort_unstable();
+        return alerts_json(app, listed);
+    }
+
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let mut survey = Survey::take(app, &params);
     survey::sort(&mut survey.groups, params.sort);
     let groups = std::mem::take(&mut survey.groups);
@@ -274,7 +283,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let names: BTreeSet<&str> = labels.iter().map(|(name, ..)| *name).collect();
     let is_searched = !params.brief && (!params.matchers.is_empty() || !params.words.is_empty());
     let is_unfound = is_searched && survey.active + survey.suppressed == 0;
-    let ended = || last_events(app, request.now, 0..ENDED_MAX, |labels, _| params.passes(labels));
+    let ended =
+        || last_events(app, request.now, 0..ENDED_MAX, |alert| params.passes(&alert.labels));
     let filters = hidden
         .iter()
         .filter(|(name, _)| *name == "filter")
@@ -329,7 +339,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
                 String::new()
             },
             all_states: params.link_with(AlertsParams::show_all_states),
-            json: json(&params),
+            json: AlertsParams { page: 0, ..params.clone() }.link() + "&format=json",
             seen: request.now,
             f,
             params,
@@ -360,22 +370,6 @@ fn move_above_list(survey: &Survey, groups: &mut [ShownGroup], is_collapsed: boo
         group.environments.retain(|badges| !shared.contains(&badges.first[0]));
     }
     shared
-}
-
-/// Link to the same alerts in the API.
-fn json(params: &AlertsParams) -> String {
-    let word = |yes: bool| if yes { "true" } else { "false" };
-    let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
-    let mut pairs = vec![
-        ("active", word(params.active)),
-        ("silenced", word(params.silenced)),
-        ("inhibited", word(params.inhibited)),
-    ];
-    pairs.extend(filters.iter().map(|filter| ("filter", filter.as_str())));
-    if !params.receiver.is_empty() {
-        pairs.push(("receiver", &params.receiver));
-    }
-    format!("api/v2/alerts{}", link::query(pairs))
 }
 
 /// The groups and rows of the page, and whether there are more.
@@ -504,15 +498,15 @@ fn shown_group(
             params.receiver = quote_meta(&route.receiver);
         }
     });
-    let acknowledged = group.facts.iter().filter(|fact| fact.acknowledgement.is_some()).count();
+    let silences = group.facts.iter().filter_map(|fact| fact.acknowledgement.as_ref());
+    let unowned = group.facts.iter().filter(|fact| fact.acknowledgement.is_none());
+    let acknowledged = silences.clone().count();
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(UNKNOWN_RANK);
-    let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
-    let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
     let place = group_place(group, &rows, &shared);
 
     // The title of a group without a name lists the group's labels.
     let is_named = alert_line::is_named(&group.labels);
-    let mut environments = Badges::of(&app.engine, &all);
+    let (mut environments, severity) = Badges::of(&app.engine, &all);
     environments.retain(|badges| is_named || !group.labels.has(&badges.first[0].name));
 
     labels::tell_apart(&mut rows);
@@ -540,6 +534,8 @@ fn shown_group(
         silence: cover::link(params, &group.id()),
         acknowledged,
         owners: group_owners(group),
+        version: silences.map(|silence| silence.updated_at.as_millisecond()).max(),
+        unowned: unowned.filter(|fact| !fact.is_heartbeat).count(),
         key: group.id(),
         is_permitted: is_any_permitted(app, request, &all),
     }
@@ -686,23 +682,38 @@ fn severity_count(params: &AlertsParams, severity: &Severity) -> SeverityCount {
 
 /// The filters in effect, each with a link to the page without it.
 fn chosen(params: &AlertsParams) -> Vec<Chosen> {
-    let matchers = params.matchers.iter().map(|matcher| Chosen {
-        text: matcher.to_string(),
-        without: params.link_with(|params| params.matchers.retain(|other| other != matcher)),
-    });
-    let words = params.words.iter().map(|word| Chosen {
-        text: word.clone(),
-        without: params.link_with(|params| params.words.retain(|other| other != word)),
-    });
-    let old = (params.age == Age::Old).then(|| Chosen {
-        text: "over a day".to_owned(),
-        without: params.link_with(|params| params.age = Age::Recent),
-    });
-    let owner = (!params.owner.is_empty()).then(|| Chosen {
-        text: format!("owner: {}", params.owner),
-        without: params.link_with(|params| params.owner.clear()),
-    });
-    matchers.chain(words).chain(old).chain(owner).collect()
+    let mut all = Vec::new();
+    let mut add = |text: String, is_typed, remove: &dyn Fn(&mut AlertsParams)| {
+        all.push(Chosen { text, is_typed, without: params.link_with(remove) });
+    };
+
+    if !params.of.is_empty() {
+        add("one group".to_owned(), false, &|_| {});
+    }
+    if !params.receiver.is_empty() {
+        let name = params.receiver.replace('\\', "");
+        add(format!("receiver: {name}"), false, &|params| params.receiver.clear());
+    }
+    if !params.active {
+        add("not active".to_owned(), false, &|params| params.active = true);
+    }
+    if !params.acknowledged {
+        add("without owner".to_owned(), false, &|params| params.acknowledged = true);
+    }
+    if params.age == Age::Old {
+        add("over a day".to_owned(), false, &|params| params.age = Age::Recent);
+    }
+
+    for one in &params.matchers {
+        add(one.to_string(), true, &|params| params.matchers.retain(|other| other != one));
+    }
+    for word in &params.words {
+        add(word.clone(), true, &|params| params.words.retain(|other| other != word));
+    }
+    if !params.owner.is_empty() {
+        add(format!("owner: {}", params.owner), true, &|params| params.owner.clear());
+    }
+    all
 }
 
 /// The receivers of all routes, and the selected pattern if it is none of them.

@@ -1,20 +1,22 @@
 //! `/silences/import`: silences from JSON, as the API and amtool write them, with a preview.
 
-use std::collections::HashSet;
+mod muting;
+
 use std::sync::Arc;
 
 use askama::Template;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
-use jiff::Timestamp;
 use tocsin_core::matcher::Matchers;
-use tocsin_core::silence::{self, SilenceInput, State};
+use tocsin_core::silence::{self, SilenceInput};
 use tocsin_service::web::Body;
 
 use crate::api::{exported_silences, silence_input};
 use crate::app::{App, HttpRequest, Query};
+use crate::engine::derived_id;
 use crate::ui::parts::frame::{Frame, error, page_with, see_other};
 use crate::ui::parts::when::When;
+use muting::{Muting, Subject};
 
 /// Largest form, in bytes: encoding makes a text larger by half.
 const BODY_MAX_BYTES: usize = 8 << 20;
@@ -36,13 +38,10 @@ struct ImportPage {
 
 /// A valid silence.
 struct Ready {
-    /// Its position in the text, from 1.
-    number: usize,
     comment: String,
     creator: String,
     ends: When,
     matchers: Vec<String>,
-    input: SilenceInput,
     is_permitted: bool,
 }
 
@@ -58,6 +57,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
 struct ImportedText {
     mistake: String,
     ready: Vec<Ready>,
+    /// What stores them, each with the number of an entry.
+    edits: Vec<(usize, SilenceInput)>,
     ended: usize,
     known: usize,
     wrong: Vec<(usize, String)>,
@@ -80,21 +81,23 @@ pub(crate) async fn post(
     };
     let sent = Query::parse(&body);
     let text = sent.last("json").trim().to_owned();
-    let mut found = look(app, request, &text);
+    let mut found = look(app, request, &text, sent.last("token"));
     if sent.last("do") != "save" || (found.ready.is_empty() && !found.has_forbidden) {
         let status =
             if found.mistake.is_empty() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
         return show(app, request, text, Some(found), status);
     }
     let mut count = 0;
-    for one in std::mem::take(&mut found.ready) {
-        match app.engine.set_silence_as(request.actor, one.input).await {
+    found.ready.clear();
+    for (number, input) in std::mem::take(&mut found.edits) {
+        match app.engine.set_silence_as(request.actor, input).await {
             Ok(_) => count += 1,
-            Err(mistake) => found.wrong.push((one.number, mistake.to_string())),
+            Err(mistake) => found.wrong.push((number, mistake.to_string())),
         }
     }
     if found.wrong.is_empty() {
-        return see_other(&format!("../silences?done=imported&count={count}"));
+        let known = found.known;
+        return see_other(&format!("../silences?done=imported&count={count}&known={known}"));
     }
     found.wrong.sort_unstable();
     found.mistake = format!("{count} were imported, the ones below were refused.");
@@ -102,7 +105,7 @@ pub(crate) async fn post(
     show(app, request, text, Some(found), status)
 }
 
-fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
+fn look(app: &App, request: &HttpRequest<'_>, text: &str, token: &str) -> ImportedText {
     let list = match exported_silences(text) {
         (list, None) => list,
         (_, Some(mistake)) => return ImportedText { mistake, ..ImportedText::default() },
@@ -112,28 +115,39 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
             format!("Cannot import {} silences at once: the limit is {SILENCES_MAX}", list.len());
         return ImportedText { mistake, ..ImportedText::default() };
     }
-    let here = app.engine.find_silences(|one| one.state(request.now) != State::Expired);
-    let here: HashSet<_> = here
-        .iter()
-        .map(|one| said(Some(one.ends_at), &one.comment, words(&one.matcher_sets)))
-        .collect();
+
+    let mut muting = Muting::of(app, request.now);
     let mut found = ImportedText::default();
-    for (number, one) in (1..).zip(&list) {
-        match read(app, request, number, one) {
-            Err(why) => found.wrong.push((number, why)),
-            Ok(one) if one.input.ends_at.is_none_or(|ends| ends <= request.now) => found.ended += 1,
-            Ok(one) if here.contains(&one.said()) => found.known += 1,
-            Ok(one) if !one.is_permitted => {
-                found.has_forbidden = true;
-                found.wrong.push((number, request.actor.out_of_scope().to_string()));
+    for (number, json) in (1..).zip(&list) {
+        let (one, subject, input) = match read(app, request, json) {
+            Ok(read) => read,
+            Err(why) => {
+                found.wrong.push((number, why));
+                continue;
             }
-            Ok(one) => found.ready.push(one),
+        };
+
+        if input.ends_at.is_none_or(|ends| ends <= request.now) {
+            found.ended += 1;
+        } else if muting.covers(&subject, &input) {
+            found.known += 1;
+        } else if !one.is_permitted {
+            found.has_forbidden = true;
+            found.wrong.push((number, request.actor.out_of_scope().to_string()));
+        } else {
+            muting.add(number, subject, SilenceInput { new_id: derived_id(token, json), ..input });
+            found.ready.push(one);
         }
     }
-    found
+
+    ImportedText { edits: muting.into_edits(), ..found }
 }
 
-fn read(app: &App, request: &HttpRequest<'_>, number: usize, json: &str) -> Result<Ready, String> {
+fn read(
+    app: &App,
+    request: &HttpRequest<'_>,
+    json: &str,
+) -> Result<(Ready, Subject, SilenceInput), String> {
     let mut input = silence_input(json)?;
     input.id = "".into();
     if let Some(name) = request.vouched_creator() {
@@ -141,29 +155,15 @@ fn read(app: &App, request: &HttpRequest<'_>, number: usize, json: &str) -> Resu
     }
     let sets = silence::check_sets(&input.matcher_sets, app.engine.matcher_mode().names());
     let sets = sets.map_err(|error| error.to_string())?;
-    Ok(Ready {
-        number,
+
+    let ready = Ready {
         comment: input.comment.to_string(),
         creator: input.created_by.to_string(),
         ends: When::distance(input.ends_at.unwrap_or(request.now), request.now),
         matchers: words(&sets),
         is_permitted: sets.iter().all(|set| request.actor.rights.covers_matchers(set)),
-        input,
-    })
-}
-
-/// The fields in which equal silences agree: end, comment, matchers in any order.
-type Said = (Option<Timestamp>, String, Vec<String>);
-
-fn said(ends_at: Option<Timestamp>, comment: &str, mut matchers: Vec<String>) -> Said {
-    matchers.sort_unstable();
-    (ends_at, comment.to_owned(), matchers)
-}
-
-impl Ready {
-    fn said(&self) -> Said {
-        said(self.input.ends_at, &self.input.comment, self.matchers.clone())
-    }
+    };
+    Ok((ready, Subject::new(&sets, &input.comment), input))
 }
 
 fn words(sets: &[Matchers]) -> Vec<String> {

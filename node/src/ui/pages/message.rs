@@ -8,7 +8,9 @@ use tocsin_core::message_id::MessageId;
 use tocsin_core::outages::Period;
 use tocsin_service::web::Body;
 
-use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act, is_any_permitted};
+use super::acknowledge::{
+    ALL, AckAction, AckButton, AcknowledgePage, act, is_any_permitted, without_heartbeats,
+};
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertQuery;
 use crate::ui::parts::cover::link_for;
@@ -24,20 +26,35 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
     let alerts = alerts(app, &message);
 
+    // A message of nothing but heartbeats names them, as their own rows do.
+    let others = without_heartbeats(app, alerts.listed.clone());
+    let (value, offered) = match others.is_empty() {
+        true => {
+            let named = Vec::from_iter(alerts.listed.iter().map(ToString::to_string));
+            (named.join(","), &alerts.listed)
+        }
+        false => (ALL.to_owned(), &others),
+    };
+    let joined = without_heartbeats(app, alerts.joined);
+
     let button = AckButton {
         to: address(&message),
         action: AckAction::Acknowledge,
-        value: ALL.to_owned(),
+        value,
         seen: request.now,
+        version: None,
     };
-    let mut page = AcknowledgePage::new(app, request, f, button, &alerts.listed);
-    page.joined = Some(alerts.joined.len());
-    page.may_acknowledge_joined = is_any_permitted(app, request, &alerts.joined);
+    let mut page = AcknowledgePage::new(app, request, f, button, offered);
+    page.leaves_heartbeats = offered.len() < alerts.listed.len();
+    page.joined = Some(joined.len());
+    page.may_acknowledge_joined = is_any_permitted(app, request, &joined);
 
     let rights = &request.actor.rights;
     if alerts.listed.is_empty() {
         let found = outages(app, &message);
-        page.silence = link_for(app, rights, &message, &resolved(app, &message, &found));
+        let ended = resolved(app, &message, &found);
+        page.silence = link_for(app, rights, &message, &ended);
+        app.engine.each_alert(&ended, |_| page.fires_again += 1);
 
         let options = ListOptions {
             period: Period { from: message.at, to: message.at },
@@ -61,12 +78,14 @@ pub(crate) async fn post(
     body: Incoming,
 ) -> Response<Body> {
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
-    let chosen = |value: &str, seen| match value {
-        ALL => Some(alerts(app, &message).listed),
-        JOINED => {
-            Some(app.engine.listed_at(&alerts(app, &message).joined, &AlertQuery::default(), seen))
-        }
-        _ => None,
+    let chosen = |button: &AckButton| {
+        let joined = || alerts(app, &message).joined;
+        let chosen = match &*button.value {
+            ALL => alerts(app, &message).listed,
+            JOINED => app.engine.listed_at(&joined(), &AlertQuery::default(), button.seen),
+            _ => return None,
+        };
+        Some(without_heartbeats(app, chosen))
     };
     act(app, request, address(&message), body, chosen).await
 }

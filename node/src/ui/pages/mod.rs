@@ -18,3 +18,4 @@ pub(super) mod routes;
 pub(super) mod settings;
 pub(super) mod silences;
 pub(super) mod status;
+mod withdraw;

@@ -39,9 +39,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     params.matchers.extend(params.words.drain(..).map(|word| Matcher::equal("alertname", word)));
 
     let receiver = request.query.last("receiver");
-    let report = app.engine.report(request.query.last("by"), |labels, target| {
-        (receiver.is_empty() || receiver == target) && params.passes(labels)
-    });
+    let report =
+        app.engine.report(request.query.last("by"), receiver, |labels| params.passes(labels));
     let by = report.by().join(", ");
     let mut all = report.rows();
     all.sort_by_cached_key(|row| Reverse(row.messages()));

@@ -12,7 +12,6 @@ use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, parse_matchers};
 use tocsin_core::mute::{Intervals, out_of_hours};
 use tocsin_core::route::{GroupBy, Route, RouteIndex, Routes};
-use tocsin_core::timeline::of_fallback;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::duration::format_duration;
 use tocsin_service::web::Body;
@@ -22,6 +21,7 @@ use crate::engine::{AlertQuery, Failing, GroupQuery};
 use crate::health::{Failures, cause};
 use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::link;
+use crate::ui::parts::params::lacks_commas;
 use crate::ui::parts::when::When;
 
 #[derive(Template)]
@@ -65,7 +65,8 @@ struct ShownRoute {
     to: String,
     /// `hit` for a route that takes the tested labels, `way` for its parents, else empty.
     mark: &'static str,
-    is_leaf: bool,
+    /// An earlier sibling keeps the alerts that it matches from this route.
+    gets_rest: bool,
 }
 
 struct ShownReceiver {
@@ -99,13 +100,12 @@ impl<'a> LastResults<'a> {
         let results = app.engine.last_results(receiver);
 
         [false, true].map(|is_fallback| {
-            let is_wanted = |integration: &str| of_fallback(integration).is_some() == is_fallback;
-            let wanted = results.iter().filter(|one| is_wanted(&one.integration));
+            let wanted = results.iter().filter(|one| one.name.is_fallback == is_fallback);
             let sent = wanted.filter_map(|one| one.sent).max();
 
             let mut failures = failures.iter();
             let failing = failures
-                .find(|((name, integration), _)| name == receiver && is_wanted(integration));
+                .find(|(name, _)| name.receiver == receiver && name.is_fallback == is_fallback);
             Self { sent, failing: failing.map(|(_, failing)| failing) }
         })
     }
@@ -171,7 +171,7 @@ fn show(
         hits: hits.iter().copied().collect(),
         nodes: Vec::new(),
     };
-    drawing.draw(routes.root());
+    drawing.draw(routes.root(), false);
     let nodes = drawing.nodes;
     let found = hits.iter().filter_map(|hit| Some((routes.get(*hit)?.receiver.to_string(), hit.0)));
     answer(
@@ -210,7 +210,12 @@ fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
         text.split_whitespace().map(|word| parse_matchers(word, mode)).collect();
     let parsed: Vec<Matcher> = match words {
         Ok(words) if !text.contains(',') => words.into_iter().flat_map(|one| one.value.0).collect(),
-        _ => parse_matchers(text, mode).map_err(|error| error.to_string())?.value.0,
+        _ => match parse_matchers(text, mode).map_err(|error| error.to_string())?.value {
+            all if lacks_commas(text, &all) => {
+                return Err("put commas between labels, or quotes around a value".to_owned());
+            }
+            all => all.0,
+        },
     };
     if let Some(other) = parsed.iter().find(|matcher| matcher.op() != MatchOp::Equal) {
         return Err(format!("{other}: an alert has labels, such as severity=\"critical\""));
@@ -244,14 +249,16 @@ struct Drawing<'a> {
 
 impl Drawing<'_> {
     /// Appends a route and its children; returns whether one of them takes the tested labels.
-    fn draw(&mut self, index: RouteIndex) -> bool {
+    fn draw(&mut self, index: RouteIndex, gets_rest: bool) -> bool {
         let Some(route) = self.routes.get(index) else { return false };
         let at = self.nodes.len();
-        let shown = self.shown(index, route);
+        let shown = self.shown(index, route, gets_rest);
         self.nodes.push(TreeItem::Open(Box::new(shown)));
         let mut passes = self.hits.contains(&index);
+        let mut is_taken = false;
         for child in &route.children {
-            passes |= self.draw(*child);
+            passes |= self.draw(*child, is_taken);
+            is_taken |= self.routes.get(*child).is_some_and(|child| !child.continues);
         }
         self.nodes.push(TreeItem::Close);
         if let Some(TreeItem::Open(shown)) = self.nodes.get_mut(at) {
@@ -264,7 +271,7 @@ impl Drawing<'_> {
         passes
     }
 
-    fn shown(&self, index: RouteIndex, route: &Route) -> ShownRoute {
+    fn shown(&self, index: RouteIndex, route: &Route, gets_rest: bool) -> ShownRoute {
         let (groups, alerts) = self.counts.get(&index).copied().unwrap_or_default();
         ShownRoute {
             number: index.0,
@@ -289,7 +296,7 @@ impl Drawing<'_> {
             alerts,
             to: to_receiver(&route.receiver),
             mark: "",
-            is_leaf: route.children.is_empty(),
+            gets_rest,
         }
     }
 }

@@ -50,6 +50,8 @@ struct SilencesPage {
     done: String,
     count: usize,
     silences: Vec<ShownSilence>,
+    /// Link to the first page with this filter.
+    here: String,
     previous: String,
     next: String,
     sort: String,
@@ -270,6 +272,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
                 .zip(counts)
                 .map(|(one, count)| shown(one, request, count))
                 .collect(),
+            here: turned(state, 0),
             previous: if params.page > 0 { turned(state, params.page - 1) } else { String::new() },
             next: if has_next { turned(state, params.page + 1) } else { String::new() },
             sort: sort.to_owned(),
@@ -327,7 +330,10 @@ fn done(query: &Query<'_>) -> String {
         "updated" => "Silence updated.".to_owned(),
         "expired" => format!("{} expired.", silences(&count)),
         "extended" => format!("{} extended.", silences(&count)),
-        "imported" => format!("{} imported.", silences(&count)),
+        "imported" => match query.last("known").parse::<u32>() {
+            Ok(known @ 1..) => format!("{} imported, {known} already here.", silences(&count)),
+            _ => format!("{} imported.", silences(&count)),
+        },
         "over" => "Not extended: the silence had already expired.".to_owned(),
         "none" => "Nothing was selected.".to_owned(),
         _ => String::new(),
@@ -373,7 +379,12 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
             s: shown(&submission, request, count),
             parts: submission.distinct_parts().map(|part| shown_part(part, request, 0)).collect(),
             separate: separate.iter().map(|one| shown(one, request, 0)).collect(),
-            done: done(request.query),
+            done: match (request.query.last("done"), submission.first().state(request.now)) {
+                ("created" | "updated", State::Expired) => {
+                    "This silence was saved earlier, and has since expired.".to_owned()
+                }
+                _ => done(request.query),
+            },
             affected,
             muted,
             muted_count: all_muted.len(),
@@ -486,7 +497,10 @@ pub(crate) async fn bulk(
 
     let state =
         STATES.into_iter().find(|one| one.as_str() == form.last("state")).unwrap_or(State::Active);
-    see_other(&format!("silences?state={}&done={did}&count={count}", state.as_str()))
+    let query = request.query;
+    let params = AlertsParams::read(query, app.engine.matcher_mode());
+    let back = link_to(&params, query.last("affects") == "none", query.last("sort"), state, 0);
+    see_other(&format!("{back}&done={did}&count={count}"))
 }
 
 fn refused(app: &Arc<App>, request: &HttpRequest<'_>, mistake: &SilenceError) -> Response<Body> {

@@ -43,7 +43,7 @@ impl<'a> AlertLine<'a> {
 
         let visible = VISIBLE_TEXT.prefix(text);
         labels.retain(|chip| {
-            let is_shown = heading.has(&chip.name) || visible.contains(&chip.value);
+            let is_shown = heading.has(&chip.name) || has_word(visible, &chip.value);
             row.telling.contains(&chip.name) || !is_shown
         });
         for chips in [&mut environments, &mut labels] {
@@ -68,12 +68,20 @@ pub(crate) fn is_named(heading: &Labels) -> bool {
 
 /// The description comes first, unless only the summary says what is failing.
 fn by_relevance<'a>(summary: &'a str, description: &'a str, place: &[&Chip]) -> [&'a str; 2] {
-    let names_place = |text: &str| place.iter().any(|chip| text.contains(&chip.value));
+    let names_place = |text: &str| place.iter().any(|chip| has_word(text, &chip.value));
 
     if description.is_empty() || (names_place(summary) && !names_place(description)) {
         return [summary, description];
     }
     [description, summary]
+}
+
+/// Whether the text has the value other than as a part of a longer word or number.
+fn has_word(text: &str, value: &str) -> bool {
+    text.match_indices(value).any(|(at, _)| {
+        !text[..at].ends_with(char::is_alphanumeric)
+            && !text[at + value.len()..].starts_with(char::is_alphanumeric)
+    })
 }
 
 /// The number of an environment's colour, which is the same on every page and node.
@@ -106,6 +114,13 @@ mod tests {
             ("prod", "nonprod"),
         ] {
             assert_ne!(colour(one), colour(other), "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn a_value_within_a_word_is_not_shown_by_that_word() {
+        for (text, expected) in [("Full by Tuesday", false), ("sda1", false), ("/dev/sda.", true)] {
+            assert_eq!(has_word(text, "sda"), expected, "{text}");
         }
     }
 

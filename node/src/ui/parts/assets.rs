@@ -36,6 +36,7 @@ pub(crate) static SCRIPT: LazyLock<PackedAsset> = LazyLock::new(|| {
         include_str!("assets/script/filters.js"),
         include_str!("assets/script/actions.js"),
         include_str!("assets/script/silences.js"),
+        include_str!("assets/script/submit.js"),
         include_str!("assets/script/settings.js"),
         include_str!("assets/script/views.js"),
         include_str!("assets/script/clipboard.js"),
@@ -91,7 +92,7 @@ mod tests {
 
     #[test]
     fn script_and_style_are_small() {
-        assert!(SCRIPT.packed.len() < 12 * 1024, "script: {} bytes packed", SCRIPT.packed.len());
+        assert!(SCRIPT.packed.len() < 13 * 1024, "script: {} bytes packed", SCRIPT.packed.len());
         assert!(STYLE.packed.len() < 12 * 1024, "style: {} bytes packed", STYLE.packed.len());
     }
 }

@@ -28,6 +28,7 @@ pub(crate) struct ShownAttempt {
     pub(crate) reason: &'static str,
     pub(crate) node: String,
     pub(crate) result: &'static str,
+    pub(crate) is_dry_run: bool,
     pub(crate) text: String,
     /// Number of equal attempts in a row.
     pub(crate) times: usize,
@@ -41,10 +42,6 @@ impl ShownAttempt {
     /// The CSS class of its result.
     pub(crate) fn class(&self) -> &'static str {
         if self.failing_since.is_some() { "failed" } else { self.result }
-    }
-
-    pub(crate) fn is_dry_run(&self) -> bool {
-        self.text.starts_with(tocsin_core::history::DRY_RUN)
     }
 
     /// See [`ShownAttempt::failing_since`].
@@ -70,6 +67,7 @@ fn shown(parts: &LogKey<'_>, attempt: &Attempt, view: &View, now: Timestamp) -> 
             Outcome::Retried => "retried",
             Outcome::Failed | Outcome::Dropped => "failed",
         },
+        is_dry_run: attempt.is_dry_run(),
         text: cause(&attempt.text),
         times: 1,
         failing_since: None,
@@ -101,6 +99,11 @@ fn folded(parts: &LogKey<'_>, history: &History, view: &View, now: Timestamp) ->
     rows
 }
 
+/// Attempts store no name of a fallback, so the name is that of the running configuration.
+pub(crate) fn fallback_name(app: &App, parts: &LogKey<'_>) -> Option<Box<str>> {
+    parts.is_fallback().then(|| app.engine.fallback(parts.receiver))?
+}
+
 /// The `max` newest attempts of the groups that pass `wanted`. An empty `result` stands for all.
 pub(crate) fn attempts(
     app: &App,
@@ -117,7 +120,13 @@ pub(crate) fn attempts(
     let view = app.engine.cluster().view();
     for (key, history) in app.engine.history().all() {
         let Some(parts) = LogKey::read(&key).filter(&wanted) else { continue };
-        let rows = folded(&parts, &history, &view, now).into_iter();
+        let mut rows = folded(&parts, &history, &view, now);
+        if let Some(name) = fallback_name(app, &parts) {
+            let receiver = format!("{name} (for {})", parts.receiver);
+            rows.iter_mut().for_each(|row| row.receiver.clone_from(&receiver));
+        }
+
+        let rows = rows.into_iter();
 
         attempts.extend(rows.filter(|row| result.is_empty() || row.result == result));
         if attempts.len() / 2 > max {

@@ -10,6 +10,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::rights::Role;
 use tocsin_service::health::Report;
+use tocsin_service::host;
 use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
@@ -118,6 +119,11 @@ impl Frame {
         }
         self.actor.denial(Role::Responder)
     }
+}
+
+/// A value for the hidden field by which the repetitions of one form are recognised.
+pub(crate) fn form_token() -> String {
+    format!("{:x}", u128::from_be_bytes(host::random_id()))
 }
 
 /// Content-Security-Policy: nothing from other origins, no inline script or style.

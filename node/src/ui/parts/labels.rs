@@ -101,6 +101,8 @@ pub(crate) struct ShownAck {
     pub(crate) more: String,
     /// The silence.
     pub(crate) id: String,
+    /// When the silence last changed, in milliseconds. A withdrawal of a later version asks first.
+    pub(crate) version: i64,
 }
 
 /// An annotation.
@@ -341,6 +343,7 @@ pub(crate) fn shown_ack(silence: &Silence, now: Timestamp) -> ShownAck {
         since: When::distance(silence.updated_at, now),
         more: format!("{why} ({left} left)"),
         id: silence.id.to_string(),
+        version: silence.updated_at.as_millisecond(),
     }
 }
 

@@ -5,6 +5,8 @@ use std::collections::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::message_id::{MessageId, group_sum};
+use tocsin_core::outages::Outage;
+use tocsin_core::timeline::Timeline;
 
 use crate::app::App;
 use crate::engine::{FoundOutages, GroupQuery};
@@ -30,7 +32,7 @@ pub(crate) fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
 
     let unrecorded = known.iter().filter(|alert| !timelines.contains_key(*alert));
     let mut notified = notified_by_ledgers(app, message, &Vec::from_iter(unrecorded.copied()));
-    notified.extend(timelines.iter().filter_map(|(alert, one)| Some((*alert, one.notified_at()?))));
+    notified.extend(timelines.iter().filter_map(|(alert, one)| Some((*alert, known_since(one)?))));
 
     let mut found = MessageAlerts::default();
     engine.each_alert(&known, |view| {
@@ -47,6 +49,13 @@ pub(crate) fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
         }
     });
     found
+}
+
+/// When the alert was first notified since the last message that listed it as resolved.
+fn known_since(timeline: &Timeline) -> Option<Timestamp> {
+    let firing = timeline.notifications().rev().take_while(|(_, message)| !message.resolved);
+
+    firing.filter(|(_, message)| message.notified().is_some()).map(|(at, _)| at).min()
 }
 
 /// When these alerts were notified in the message's group. A full history has no timeline for them.
@@ -71,8 +80,8 @@ pub(crate) fn to_silence(app: &App, message: &MessageId) -> Vec<Fingerprint> {
 /// What has become of a message's alerts.
 pub(crate) fn outages(app: &App, message: &MessageId) -> FoundOutages {
     let mut found = app.engine.outages_of(message);
-    if found.outages.iter().any(|outage| !outage.notified.is_empty()) {
-        found.outages.retain(|outage| !outage.notified.is_empty());
+    if found.outages.iter().any(Outage::is_notified) {
+        found.outages.retain(Outage::is_notified);
     }
     found
 }

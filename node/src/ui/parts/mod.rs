@@ -20,7 +20,7 @@ pub(super) mod params;
 pub(super) mod place;
 pub(super) mod scopes;
 pub(super) mod sse;
-pub(super) mod story;
+pub(crate) mod story;
 pub(super) mod submission;
 pub(super) mod survey;
 pub(super) mod timeline;

@@ -42,6 +42,7 @@ pub(crate) struct OutageRow {
     /// How many outages share the row.
     pub(crate) count: usize,
     pub(crate) starts: When,
+    pub(crate) ends: Option<When>,
     pub(crate) length: String,
     pub(crate) notified: String,
     pub(crate) class: &'static str,
@@ -137,6 +138,7 @@ fn row(
     let mut view = engine.describe_outage(lead)?;
 
     let owners = stories.iter().flat_map(|story| story.outages()).flat_map(|one| &one.owners);
+    let owners = owners.map(|(name, _)| name);
     view.acknowledged_by =
         BTreeSet::from_iter(owners).into_iter().map(ToString::to_string).collect();
 
@@ -172,6 +174,7 @@ fn row(
         },
         count: run.len(),
         starts: When::recent(view.starts_at, now),
+        ends: view.ends_at.map(|at| When::recent(at, now)),
         length: view.length_text(now),
         class: severity_class(lead.lead.0),
         chips: row_chips(engine, run, found, &view),
@@ -187,7 +190,8 @@ fn notified(engine: &Handle, story: &Story<'_>, found: &FoundOutages) -> String 
     let results = BTreeMap::from_iter(story.outages().map(|one| {
         let is_escalation = found.escalation_groups.contains(&one.group);
         let receiver = found.receivers.get(&one.group);
-        ((is_escalation, one.notified.is_empty(), receiver, &one.notified), one)
+        let messages = Vec::from_iter(one.messages.iter().map(|(message, _)| message));
+        ((is_escalation, !one.is_notified(), receiver, messages), one)
     }));
 
     let texts = results.into_iter().filter_map(|((is_escalation, ..), outage)| {
@@ -195,25 +199,41 @@ fn notified(engine: &Handle, story: &Story<'_>, found: &FoundOutages) -> String 
         if !is_escalation || outage.group == story.main.group {
             return Some(text);
         }
-        (!outage.notified.is_empty()).then(|| format!("escalated to {text}"))
+        (!outage.messages.is_empty()).then(|| format!("escalated to {text}"))
     });
     Vec::from_iter(texts).join("; ")
 }
 
 /// Such as `in 4 of 5 outages (chat, lead, pager); 1 escalated`.
 fn notified_in_run(run: &[&Story<'_>], found: &FoundOutages) -> String {
-    let is_notified = |one: &Outage| !one.notified.is_empty();
     let has_escalated =
-        |one: &Outage| is_notified(one) && found.escalation_groups.contains(&one.group);
-    let notified = run.iter().filter(|story| story.outages().any(is_notified)).count();
+        |one: &Outage| one.is_notified() && found.escalation_groups.contains(&one.group);
+    let notified = run.iter().filter(|story| story.outages().any(Outage::is_notified)).count();
     let escalated = run.iter().filter(|story| story.outages().any(has_escalated)).count();
 
-    let outages = run.iter().flat_map(|story| story.outages());
-    let receivers = outages.filter_map(|one| Some(&**found.receivers.get(&one.group)?));
-    let receivers = Vec::from_iter(BTreeSet::from_iter(receivers)).join(", ");
+    let mut text = format!("in {notified} of {} outages", run.len());
+    let receivers = Vec::from_iter(notified_receivers(run, found));
+    if !receivers.is_empty() {
+        text += &format!(" ({})", receivers.join(", "));
+    }
+    if escalated > 0 {
+        text += &format!("; {escalated} escalated");
+    }
+    text
+}
 
-    let text = format!("in {notified} of {} outages ({receivers})", run.len());
-    if escalated == 0 { text } else { format!("{text}; {escalated} escalated") }
+/// The receivers and fallbacks that a folded row names.
+pub(crate) fn notified_receivers(run: &[&Story<'_>], found: &FoundOutages) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+
+    for outage in run.iter().flat_map(|story| story.outages()) {
+        let Some(own) = found.receivers.get(&outage.group) else { continue };
+        names.extend(outage.notified().map(|recipient| match recipient.fallback.as_deref() {
+            Some("") => recipient.in_words(own),
+            _ => recipient.receiver(own).to_owned(),
+        }));
+    }
+    names
 }
 
 /// The link to each outage of a period, of one alert name or of all.

@@ -112,6 +112,12 @@ pub(super) fn holds(text: &str, word: &str) -> bool {
     false
 }
 
+/// Whether a text such as `a=b c=d` was read as one matcher.
+pub(crate) fn lacks_commas(text: &str, parsed: &Matchers) -> bool {
+    let swallows_another = |one: &Matcher| one.value().contains(' ') && one.value().contains('=');
+    !text.contains('"') && parsed.iter().any(swallows_another)
+}
+
 impl AlertsParams {
     pub(crate) fn read(query: &Query<'_>, mode: Mode) -> Self {
         let shown = |name, absent: bool| match query.last(name) {
@@ -177,6 +183,9 @@ impl AlertsParams {
             return;
         }
         match parse_matchers(text, mode) {
+            Ok(parsed) if lacks_commas(text, &parsed.value) => {
+                self.mistakes.push((text.to_owned(), "put commas between matchers".to_owned()));
+            }
             Ok(parsed) => {
                 for matcher in parsed.value.0 {
                     if !self.matchers.contains(&matcher) {
@@ -197,6 +206,8 @@ impl AlertsParams {
     /// Whether no filter is in effect.
     pub(crate) fn is_plain(&self) -> bool {
         self.active
+            && self.acknowledged
+            && self.of.is_empty()
             && self.matchers.is_empty()
             && self.words.is_empty()
             && self.mistakes.is_empty()

@@ -1,6 +1,6 @@
 //! What is failing and where, in titles and in rows that stand for several alerts.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::iter::once;
 
 use tocsin_core::label::Fingerprint;
@@ -8,12 +8,15 @@ use tocsin_core::label::Fingerprint;
 use super::labels::Chip;
 use crate::engine::{AlertTimeline, AlertView, Handle};
 use crate::message::cut::listed;
-use crate::message::{ENVIRONMENTS, Kv, Relevance, naming};
+use crate::message::{ENVIRONMENTS, Kv, Relevance, naming, severity_rank};
 
 /// Alerts whose places a row names.
 pub(crate) const SAMPLES_MAX: usize = 3;
 /// Environments that a row names.
 pub(crate) const ENVIRONMENTS_MAX: usize = 6;
+
+/// Stands for alerts without the label. Production may be the one environment that has none.
+const OTHER: &str = "other";
 
 type Values = BTreeSet<String>;
 
@@ -56,18 +59,12 @@ fn environment_values(engine: &Handle, alerts: &[Fingerprint]) -> [(&'static str
     found
 }
 
-/// Takes out the value of alerts without the label, and returns the word for these alerts.
-/// Production may be the one environment that has no label.
-fn take_unlabelled(values: &mut Values) -> Option<String> {
-    values.remove("").then(|| "other".to_owned())
-}
-
 /// A chip for each environment label in which the alerts differ, with the label's first values.
 pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
     let all = environment_values(engine, alerts).into_iter();
 
     let chip = |(name, mut values): (&str, Values)| {
-        let other = take_unlabelled(&mut values);
+        let other = values.remove("").then(|| OTHER.to_owned());
         Chip::short(name, &Vec::from_iter(once(in_words(&values)).chain(other)).join(", "))
     };
     all.filter(|(_, values)| values.len() > 1).map(chip).collect()
@@ -75,25 +72,63 @@ pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec
 
 /// The values of one environment label among a group's alerts.
 pub(crate) struct Badges {
+    /// The environments of the most severe alerts come first.
     pub(crate) first: Vec<Chip>,
     /// Such as `2 more`, or `other` for alerts without the label. Empty if `first` has all values.
     pub(crate) rest: String,
+    /// The worst severity of each environment in which that is not the group's worst.
+    milder: BTreeMap<String, String>,
 }
 
-impl Badges {
-    /// Includes the alerts that have no row.
-    pub(crate) fn of(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Self> {
-        let badges = environment_values(engine, alerts).map(|(name, mut values)| {
-            let other = take_unlabelled(&mut values);
-            let first = values.iter().take(ENVIRONMENTS_MAX).map(|value| Chip::short(name, value));
+/// The rank and the word of a severity.
+type Severity = (u8, String);
 
-            let hidden = values.len().saturating_sub(ENVIRONMENTS_MAX);
-            let more = (hidden > 0).then(|| format!("{hidden} more"));
-            let rest = Vec::from_iter(more.into_iter().chain(other)).join(", ");
-            Self { first: first.collect(), rest }
+impl Badges {
+    /// Includes the alerts that have no row. Also returns the worst severity of all.
+    pub(crate) fn of(engine: &Handle, alerts: &[Fingerprint]) -> (Vec<Self>, String) {
+        let mut worst = ENVIRONMENTS.map(|name| (name, BTreeMap::<String, Severity>::new()));
+
+        engine.each_stored(alerts, |alert| {
+            let word = alert.label("severity");
+            let rank = severity_rank(word);
+
+            for (name, values) in &mut worst {
+                let value = alert.label(name);
+                if values.get(value).is_none_or(|(known, _)| rank < *known) {
+                    values.insert(value.to_owned(), (rank, word.to_owned()));
+                }
+            }
         });
 
-        badges.into_iter().filter(|one| !one.first.is_empty()).collect()
+        let (rank, word) = worst[0].1.values().min().cloned().unwrap_or_default();
+        let badges = worst.into_iter().map(|(name, values)| Self::new(name, values, rank));
+        (badges.filter(|one| !one.first.is_empty()).collect(), word)
+    }
+
+    fn new(name: &str, mut values: BTreeMap<String, Severity>, worst_rank: u8) -> Self {
+        let other = values.remove("").map(|_| OTHER.to_owned());
+        let hidden = values.len().saturating_sub(ENVIRONMENTS_MAX);
+        let more = (hidden > 0).then(|| format!("{hidden} more"));
+        let rest = Vec::from_iter(more.into_iter().chain(other)).join(", ");
+
+        let mut values = Vec::from_iter(values);
+        values.sort_by_key(|(_, (rank, _))| *rank);
+
+        let mut badges = Self { first: Vec::new(), rest, milder: BTreeMap::new() };
+        for (value, (rank, word)) in values.into_iter().take(ENVIRONMENTS_MAX) {
+            let chip = Chip::short(name, &value);
+            if rank > worst_rank {
+                let word = if word.is_empty() { "no severity".to_owned() } else { word };
+                badges.milder.insert(chip.value.clone(), word);
+            }
+            badges.first.push(chip);
+        }
+        badges
+    }
+
+    /// The severity that a badge must name, because the group's severity is not that of its alerts.
+    pub(crate) fn severity_of(&self, chip: &Chip) -> Option<&str> {
+        self.milder.get(&chip.value).map(String::as_str)
     }
 
     pub(crate) fn is_mixed(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The scopes that the silence form offers for chosen alerts and typed hosts.
 
 use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
 
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
@@ -127,7 +128,7 @@ fn host_in_words(silences: &[Matchers]) -> Option<String> {
     let limits = silences.iter().flatten().filter(|one| !is_host(one)).map(limit_in_words);
     let limits = Vec::from_iter(BTreeSet::from_iter(limits)).join(", ");
 
-    let words = format!("Everything on {}", host.trim_end_matches(ANY_PORT).replace('\\', ""));
+    let words = format!("Everything on {}", host_of_pattern(host)?);
     Some(if limits.is_empty() { words } else { format!("{words} ({limits})") })
 }
 
@@ -191,7 +192,7 @@ pub(crate) fn of_typed_host(typed: &[Matcher]) -> Option<Vec<Matchers>> {
 /// The typed matchers for which [`of_typed_host`] gives exactly these silences.
 pub(crate) fn as_typed_host(silences: &[&Matchers]) -> Option<Vec<Matcher>> {
     let (pattern, limits) = silences.first()?.0.split_first()?;
-    let host = pattern.value().strip_suffix(ANY_PORT)?.replace('\\', "");
+    let host = host_of_pattern(pattern.value())?;
     let typed = [&[Matcher::equal(HOSTS[0], host)], limits].concat();
 
     let rebuilt = of_typed_host(&typed)?;
@@ -205,12 +206,24 @@ fn host_of<'a>((name, value): (&str, &'a str)) -> Option<&'a str> {
 }
 
 fn on_host(host: &str, limits: &[Matcher]) -> Option<Vec<Matchers>> {
-    let pattern = format!("{}{ANY_PORT}", quote_meta(host));
+    // An IPv6 address has a port only in brackets. Without them, a suffix makes another address.
+    let pattern = match host.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+        Ok(_) => format!(r"({0}$|\[{0}\]){ANY_PORT}", quote_meta(host.trim_matches(['[', ']']))),
+        Err(_) => format!("{}{ANY_PORT}", quote_meta(host)),
+    };
     let silence = |name| {
         let host = Matcher::new(name, MatchOp::Regex, &*pattern).ok()?;
         Some(Matchers([&[host], limits].concat()))
     };
     HOSTS.into_iter().map(silence).collect()
+}
+
+/// The reverse of the pattern of [`on_host`].
+fn host_of_pattern(pattern: &str) -> Option<String> {
+    let host = pattern.strip_suffix(ANY_PORT)?;
+    let address = host.strip_prefix('(').and_then(|both| both.split_once("$|"));
+
+    Some(address.map_or(host, |(address, _)| address).replace('\\', ""))
 }
 
 fn equal(labels: Vec<(&str, &str)>) -> impl Iterator<Item = Matcher> {
@@ -222,6 +235,17 @@ mod tests {
     use tocsin_core::rights::Role;
 
     use super::*;
+
+    #[test]
+    fn an_ipv6_host_has_its_port_after_brackets() {
+        let silences = on_host("fd00::1", &[]).unwrap();
+        assert_eq!(Scope::Host.in_words(&silences), "Everything on fd00::1");
+
+        for (value, expected) in [("fd00::1", true), ("[fd00::1]:9100", true), ("fd00::1:2", false)]
+        {
+            assert_eq!(silences[0].0[0].matches(value), expected, "{value}");
+        }
+    }
 
     fn labels(text: &str) -> Labels {
         text.split(' ').filter_map(|pair| pair.split_once('=')).collect()

@@ -7,7 +7,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::outages::Outage;
 
 /// An outage with its counterparts for other receivers.
-pub(super) struct Story<'a> {
+pub(crate) struct Story<'a> {
     /// The outage with the most alerts.
     pub(super) main: &'a Outage,
     /// At most one outage of each other group, so that separate episodes stay separate.
@@ -15,7 +15,7 @@ pub(super) struct Story<'a> {
 }
 
 impl<'a> Story<'a> {
-    pub(super) fn outages(&self) -> impl Iterator<Item = &'a Outage> + Clone {
+    pub(crate) fn outages(&self) -> impl Iterator<Item = &'a Outage> + Clone {
         std::iter::once(self.main).chain(self.others.values().copied())
     }
 
@@ -35,7 +35,7 @@ impl<'a> Story<'a> {
 }
 
 /// The latest start first. An escalation joins every story that has one of its alerts.
-pub(super) fn stories<'a>(
+pub(crate) fn stories<'a>(
     outages: &'a [Outage],
     escalation_groups: &HashSet<u64>,
 ) -> Vec<Story<'a>> {

@@ -18,9 +18,11 @@ use crate::app::{App, HttpRequest};
 
 pub(crate) const ANNOTATION: &str = "tocsin_submission";
 
-/// A new value of [`ANNOTATION`] for silences with these matchers.
-pub(crate) fn mark(scope: Scope, silences: &[Matchers]) -> String {
-    let id = xxh3_64(&host::random_id()) >> 32;
+/// A new value of [`ANNOTATION`] for silences with these matchers. It follows from the first
+/// silence's `new_id`, if there is one, so that two nodes write the same.
+pub(crate) fn mark(scope: Scope, silences: &[Matchers], new_id: &str) -> String {
+    let random = host::random_id();
+    let id = xxh3_64(if new_id.is_empty() { &random } else { new_id.as_bytes() }) >> 32;
     let digests = Vec::from_iter(silences.iter().map(digest));
 
     format!("{}:{id:08x}:{}", scope.name(), digests.join(","))
@@ -177,7 +179,7 @@ mod tests {
         let sets = [("db", "node"), ("db", "host"), ("web", "node")].map(|(team, label)| {
             Matchers(vec![Matcher::equal("team", team), Matcher::equal(label, "w7")])
         });
-        let mark = mark(Scope::Own, &sets);
+        let mark = mark(Scope::Own, &sets, "");
         let now = Timestamp::UNIX_EPOCH;
 
         let silences = sets.map(|matchers| {

@@ -19,6 +19,7 @@ use tocsin_core::time;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::params::{Age, AlertsParams, Sort};
+use super::place;
 use crate::app::App;
 use crate::engine::{AlertQuery, AlertView, GroupQuery, GroupView};
 use crate::message::severity_rank;
@@ -40,6 +41,7 @@ pub(crate) struct Fact {
     pub(crate) rank: u8,
     pub(crate) starts_at: Timestamp,
     pub(crate) acknowledgement: Option<Arc<Silence>>,
+    pub(crate) is_heartbeat: bool,
 }
 
 impl Fact {
@@ -92,7 +94,7 @@ impl SurveyGroup {
             muted_by: why_muted(app, group),
             muted: Muted::default(),
             facts,
-            hash: xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes()),
+            hash: hash_of(group),
         }
     }
 
@@ -105,6 +107,15 @@ impl SurveyGroup {
     pub(crate) fn id(&self) -> String {
         format!("{:x}", self.hash)
     }
+}
+
+fn hash_of(group: &GroupView) -> u64 {
+    xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes())
+}
+
+/// Whether the page shows the group with this hash.
+fn is_shown(params: &AlertsParams, hash: u64) -> bool {
+    params.of.is_empty() || format!("{hash:x}") == params.of
 }
 
 /// A value of the label `severity`, with the number of alerts that have it.
@@ -165,10 +176,12 @@ pub(crate) struct Survey {
     pub(crate) suppressed: usize,
     /// The labels that all alerts of `total` have.
     pub(crate) shared: Vec<(String, String)>,
+    /// Alerts of `total` that are folded, because they are old.
+    pub(crate) folded: Vec<Fingerprint>,
     /// Alerts in the groups.
     pub(crate) listed: Vec<Fingerprint>,
     severities: HashMap<String, Severity>,
-    acknowledgements: HashMap<Box<str>, Arc<Silence>>,
+    acknowledgements: Arc<HashMap<Box<str>, Arc<Silence>>>,
     age: Age,
     now: Timestamp,
 }
@@ -182,7 +195,7 @@ impl Survey {
     }
 
     fn of_age(app: &App, params: &AlertsParams, age: Age) -> Self {
-        let acknowledgements = app.engine.acknowledgements().into_iter().collect();
+        let acknowledgements = Arc::new(app.engine.acknowledgements().into_iter().collect());
         let mut survey = Self {
             acknowledgements,
             age,
@@ -201,8 +214,19 @@ impl Survey {
         } else {
             survey.by_routes(app, params, alerts);
         }
-        survey.groups.retain(|group| params.of.is_empty() || group.id() == params.of);
+        survey.groups.retain(|group| is_shown(params, group.hash));
         survey
+    }
+
+    /// An empty survey of the same moment, which takes the counts of groups that are not shown.
+    fn aside(&self) -> Self {
+        Self {
+            acknowledgements: Arc::clone(&self.acknowledgements),
+            heartbeats: self.heartbeats.clone(),
+            age: self.age,
+            now: self.now,
+            ..Self::default()
+        }
     }
 
     /// Lists each alert once: in the first of its groups that is neither muted nor an escalation.
@@ -220,6 +244,7 @@ impl Survey {
         // For each alert so far, the index of the group in `found` that lists it.
         let mut homes = HashMap::<Fingerprint, Option<usize>>::new();
         let mut found = Vec::<(usize, SurveyGroup)>::new();
+        let mut aside = self.aside();
         for (position, group) in groups {
             let mut shared = HashMap::<usize, usize>::new();
             for home in group.alerts.iter().filter_map(|alert| *homes.get(alert)?) {
@@ -235,8 +260,9 @@ impl Survey {
             let new = group.alerts.iter().filter(|alert| !homes.contains_key(*alert));
             let new = Vec::from_iter(new.copied());
             let mut facts = Vec::with_capacity(new.len());
+            let survey = if is_shown(params, hash_of(&group)) { &mut *self } else { &mut aside };
             app.engine.each_wanted(&query.alerts, &new, |view| {
-                facts.extend(self.look(params, view, !group.muted_by.is_empty()));
+                facts.extend(survey.look(params, view, !group.muted_by.is_empty()));
             });
 
             if may_share {
@@ -257,18 +283,26 @@ impl Survey {
         let found = app.engine.find_alerts(alerts);
         let mut muted = muted(app, alerts);
         let mut groups: BTreeMap<Vec<String>, Vec<Fact>> = BTreeMap::new();
+        let identify = |values: &[String]| {
+            let pairs = params.group.iter().zip(values).filter(|(_, value)| !value.is_empty());
+            let labels = Labels::new(pairs);
+            (xxh3_64(labels.to_string().as_bytes()), labels)
+        };
+
         app.engine.each_wanted(&AlertQuery::default(), &found, |view| {
+            let values = params.group.iter().map(|name| view.alert.label(name).to_owned());
+            let key = Vec::from_iter(values);
+            if !params.of.is_empty() && !is_shown(params, identify(&key).0) {
+                return;
+            }
+
             let is_muted = muted.contains_key(&view.alert.fingerprint());
             if let Some(fact) = self.look(params, view, is_muted) {
-                let key =
-                    params.group.iter().map(|name| view.alert.label(name).to_owned()).collect();
                 groups.entry(key).or_default().push(fact);
             }
         });
         for (values, facts) in groups {
-            let pairs = params.group.iter().zip(&values).filter(|(_, value)| !value.is_empty());
-            let labels = Labels::new(pairs);
-            let hash = xxh3_64(labels.to_string().as_bytes());
+            let (hash, labels) = identify(&values);
             let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
             let (routes, muted_by) = (Vec::new(), String::new());
             let labels = Arc::new(labels);
@@ -312,8 +346,11 @@ impl Survey {
         self.active += usize::from(active);
         self.suppressed += usize::from(!active);
 
+        // A heartbeat needs no owner, so it is neither counted nor listed as lacking one.
+        let is_heartbeat = is_heartbeat(&self.heartbeats, &view.alert);
+        let lacks_owner = !acknowledged && !is_heartbeat;
         let wanted = (params.active || !active)
-            && (params.acknowledged || !acknowledged)
+            && (params.acknowledged || lacks_owner)
             && (params.silenced || !silenced)
             && (params.inhibited || !inhibited)
             && (params.muted || !is_muted);
@@ -339,17 +376,21 @@ impl Survey {
         self.shared.retain(|(name, value)| view.alert.label(name) == value);
 
         self.total += 1;
-        self.unacknowledged +=
-            usize::from(!acknowledged && !is_heartbeat(&self.heartbeats, &view.alert));
+        self.unacknowledged += usize::from(lacks_owner);
         self.owners.extend(acknowledgement.iter().map(|one| one.created_by.clone()));
         severity.count += 1;
         if is_folded {
-            severity.folded.add(view.alert.label("alertname"));
+            let name = view.alert.label("alertname");
+            match place::environment_of(view.alert.labels()).filter(|_| !name.is_empty()) {
+                Some(environment) => severity.folded.add(&format!("{name} in {environment}")),
+                None => severity.folded.add(name),
+            }
+            self.folded.push(alert);
             return None;
         }
 
         self.listed.push(alert);
-        Some(Fact { alert, rank, starts_at, acknowledgement })
+        Some(Fact { alert, rank, starts_at, acknowledgement, is_heartbeat })
     }
 
     /// The most severe first.

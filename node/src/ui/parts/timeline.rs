@@ -6,10 +6,9 @@ use std::ops::Range;
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
-use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::time;
-use tocsin_core::timeline::{EXPIRED, EventKind, LOST_SUFFIX, MutedBy, TimelineLine, of_fallback};
+use tocsin_core::timeline::{EXPIRED, Event, EventKind, MutedBy, Notification, TimelineLine};
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
@@ -18,7 +17,7 @@ use super::marks::{self, ShownPhrase};
 use super::place;
 use super::when::When;
 use crate::app::{App, HttpRequest};
-use crate::engine::AlertTimeline;
+use crate::engine::{AlertTimeline, TimelineCandidate};
 
 /// What happened to an alert in all its groups.
 pub(crate) struct ShownTimeline {
@@ -48,7 +47,7 @@ pub(crate) struct ShownLine {
 }
 
 impl From<TimelineLine> for ShownLine {
-    fn from(TimelineLine { at, text, until, suffix, is_expiry }: TimelineLine) -> Self {
+    fn from(TimelineLine { at, text, until, suffix, is_expiry, .. }: TimelineLine) -> Self {
         let text = tocsin_core::timeline::display_text(&text, is_expiry);
         Self { at: When::moment(at), text, until: until.map(When::moment), suffix }
     }
@@ -104,10 +103,11 @@ fn episode_text(entries: &[Entry]) -> String {
     let length = end.map(|end| format!(" for {}", time::span(time::since(end.at, start.at))));
 
     let mut receivers = BTreeSet::new();
-    let mut mutes = Vec::from_iter(start.text.split_once(" while ").map(|(_, mute)| mute));
+    let mut mutes = Vec::from_iter(start.during.as_deref());
     for entry in entries {
         match &entry.role {
             Role::Page(receiver) => _ = receivers.insert(&**receiver),
+            Role::Withdrawal => mutes.push(&entry.line.text),
             Role::Mute if !mutes.contains(&&*entry.line.text) => mutes.push(&entry.line.text),
             _ => {}
         }
@@ -130,26 +130,21 @@ enum Role {
     /// A firing notification to this receiver.
     Page(String),
     Mute,
+    Withdrawal,
     Detail,
 }
 
 impl Role {
-    fn of(event: &EventKind, receiver: &str) -> Self {
+    fn of(event: &EventKind, line: &TimelineLine, receiver: &str) -> Self {
         match event {
             EventKind::Fired => Self::Start,
             EventKind::Ended(_) => Self::End,
             EventKind::Muted(_) => Self::Mute,
-            EventKind::Notified { resolved: true, .. } | EventKind::Unmuted { .. } => Self::Detail,
-            EventKind::Notified { integration, .. } => match of_fallback(integration) {
-                _ if integration.ends_with(LOST_SUFFIX) => {
-                    Self::Page(format!("{receiver}{LOST_SUFFIX}"))
-                }
-                Some(_) => Self::Page(format!("the fallback of {receiver}")),
-                None if integration.contains(DRY_RUN) => {
-                    Self::Page(format!("{receiver} ({DRY_RUN})"))
-                }
-                None => Self::Page(receiver.to_owned()),
-            },
+            EventKind::Unmuted { .. } if line.is_withdrawal => Self::Withdrawal,
+            EventKind::Notified(message) if !message.resolved => {
+                Self::Page(message.recipient.in_words(receiver) + message.outcome.remark())
+            }
+            EventKind::Notified(_) | EventKind::Unmuted { .. } => Self::Detail,
         }
     }
 }
@@ -177,8 +172,19 @@ fn entries((group, stored): (usize, &AlertTimeline)) -> Vec<Entry> {
     let AlertTimeline { timeline, receiver, .. } = stored;
     let mut entries: Vec<Entry> = Vec::new();
     let mut is_interval = false;
+    // The last line's first event, and the integrations that share the line.
+    let mut shared: Option<(&Event, String)> = None;
 
     for (event, mut line) in timeline.events().iter().zip(timeline.lines(receiver)) {
+        if let (Some((first, integrations)), Some(last)) = (&mut shared, entries.last_mut())
+            && let Some(message) = same_message(first, event)
+        {
+            *integrations += &format!(", {}", message.recipient.integration);
+            last.line.text = message.text(receiver, integrations);
+            continue;
+        }
+        shared = event.notification().map(|one| (event, one.recipient.integration.to_string()));
+
         if let EventKind::Muted(mute) = &event.kind {
             is_interval = matches!(mute, MutedBy::During(_) | MutedBy::Outside(_));
         }
@@ -190,7 +196,7 @@ fn entries((group, stored): (usize, &AlertTimeline)) -> Vec<Entry> {
         let (topic, fact) = match event.kind {
             EventKind::Fired => (Topic::State, "fired".to_owned()),
             EventKind::Ended(_) => (Topic::State, "ended".to_owned()),
-            EventKind::Notified { .. } => (Topic::Group(group), String::new()),
+            EventKind::Notified(_) => (Topic::Group(group), String::new()),
             _ if is_interval => {
                 line.suffix = format!(" for {receiver}");
                 (Topic::Group(group), String::new())
@@ -198,11 +204,8 @@ fn entries((group, stored): (usize, &AlertTimeline)) -> Vec<Entry> {
             _ => (Topic::Mute, line.text.clone()),
         };
 
-        let role = Role::of(&event.kind, receiver);
-        match entries.last_mut().and_then(|last| Some((joined(&last.line, &line)?, last))) {
-            Some((text, last)) => last.line.text = text,
-            None => entries.push(Entry { line, role, topic, fact, groups: vec![group] }),
-        }
+        let role = Role::of(&event.kind, &line, receiver);
+        entries.push(Entry { line, role, topic, fact, groups: vec![group] });
     }
     entries
 }
@@ -225,17 +228,12 @@ fn distinct(entries: Vec<Entry>) -> Vec<Entry> {
     kept
 }
 
-/// One line for two integrations that got the same message within a minute.
-fn joined(first: &TimelineLine, next: &TimelineLine) -> Option<String> {
-    fn parts(line: &TimelineLine) -> Option<(&str, &str, &str)> {
-        let text = line.text.strip_suffix(": resolved").unwrap_or(&line.text);
-        let (whom, by) = text.rsplit_once(" by ").filter(|_| text.starts_with("notified "))?;
-        Some((whom, by, &line.text[text.len()..]))
-    }
+/// The message of `next`, if another integration of the receiver got the same within a minute.
+fn same_message<'a>(first: &Event, next: &'a Event) -> Option<&'a Notification> {
+    let kind = |one: &Notification| (one.recipient.fallback.clone(), one.outcome, one.resolved);
+    let is_close = time::since(next.at, first.at).as_secs() < 60;
 
-    let (whom, by, end) = parts(first)?;
-    let (_, also, _) = parts(next).filter(|next| (next.0, next.2) == (whom, end))?;
-    (time::since(next.at, first.at).as_secs() < 60).then(|| format!("{whom} by {by}, {also}{end}"))
+    next.notification().filter(|one| is_close && first.notification().map(kind) == Some(kind(one)))
 }
 
 #[derive(Template)]
@@ -287,12 +285,12 @@ pub(crate) struct LastEvent {
     pub(crate) line: ShownLine,
 }
 
-/// The alerts to which something happened last, among those whose labels and receiver `wanted` accepts.
+/// The alerts to which something happened last, among those that `wanted` accepts.
 pub(crate) fn last_events(
     app: &App,
     now: Timestamp,
     places: Range<usize>,
-    wanted: impl Fn(&Labels, &str) -> bool,
+    wanted: impl Fn(&TimelineCandidate<'_>) -> bool,
 ) -> Vec<LastEvent> {
     let found = app.engine.find_timelines(places.end, wanted);
     let found = found.iter().skip(places.start).filter_map(|key| app.engine.timeline(key));
@@ -329,7 +327,7 @@ pub(crate) fn name(labels: &Labels, alert: Fingerprint) -> String {
 #[cfg(test)]
 mod tests {
     use tocsin_core::report::Days;
-    use tocsin_core::timeline::{EndCause, Event, Timeline};
+    use tocsin_core::timeline::{EndCause, Timeline};
 
     use super::*;
 
@@ -346,7 +344,12 @@ mod tests {
                 "inhibit" => EventKind::Muted(MutedBy::Inhibition("NodeDown".into())),
                 "night" => EventKind::Muted(MutedBy::During("night".into())),
                 "unmute" => EventKind::Unmuted { by: "".into() },
-                name => EventKind::Notified { integration: name.into(), resolved: false },
+                "backup" => {
+                    let mut message = Notification::delivered("sns");
+                    message.recipient.fallback = Some("backup".into());
+                    EventKind::Notified(message)
+                }
+                name => EventKind::Notified(Notification::delivered(name)),
             },
         };
 
@@ -394,11 +397,12 @@ mod tests {
     #[test]
     fn an_episode_is_summarised_in_one_line() {
         let chat = [(0, "fire"), (1, "slack"), (3, "inhibit"), (5, "end"), (9, "fire")];
-        let pager = [(0, "fire"), (2, "fallback sns"), (5, "end")];
+        let pager = [(0, "fire"), (2, "backup"), (5, "end")];
         let shown = ShownTimeline::new(vec![group("chat", &chat), group("pager", &pager)], at(60));
 
         let texts = Vec::from_iter(shown.episodes.into_iter().map(|episode| episode.text));
-        let first = "Fired for 5 min; notified chat, the fallback of pager; inhibited by NodeDown";
+        let first = "Fired for 5 min; notified backup (fallback of pager), chat; \
+            inhibited by NodeDown";
         assert_eq!(texts, ["Fired; inhibited by NodeDown", first]);
     }
 

@@ -517,9 +517,12 @@ fn a_node_with_an_access_file_that_is_not_ready_gets_a_warning() {
     let host = Host::debian();
     host.link("curl");
     let port = node.port.to_string();
+    node.write("secret", "0123456789abcdef0123456789abcdef");
+    let secret = node.directory.path().join("secret");
+    let secret = ["--cluster-secret-file", secret.to_str().expect("text")];
     let options = ["--listen-port", &port, "--timeout", "2", "--", &access_flag];
 
-    let said = host.succeeds(&[&GUIDE[..4], &options].concat());
+    let said = host.succeeds(&[&GUIDE[..4], &secret, &options].concat());
     assert!(said.contains("the node is not ready after 2 seconds"), "{said}");
 }
 

@@ -12,9 +12,10 @@ use tocsin_core::route::RouteRef;
 use tocsin_core::{resolution, time};
 
 use super::DeliveryReader;
-use super::state::{ClosedHours, Mute, Target};
+use super::state::Target;
 use crate::engine::state::Shared;
 use crate::engine::state::groups::escalation::Escalation;
+use crate::engine::state::mute::{ClosedHours, Mute};
 use crate::engine::tables::alerts::AlertRef;
 
 /// A copy of a group, because flushes wait for the lock of the groups.
@@ -89,7 +90,9 @@ impl DeliveryReader<'_> {
             let hash = alert.hash_xx();
             let times = alert.times();
             let status = resolution::status(&times, &self.coverage, self.now);
-            let mute = self.mute(&alert).or_else(|| hours.cloned().map(Mute::Hours));
+            let inhibitor = alert.inhibited_by(self.now, &self.coverage);
+            let silences = self.shared.silences_of(&alert, &self.coverage, self.now);
+            let mute = Mute::choose(inhibitor, hours, &silences);
 
             let stays_muted = match &mute {
                 Some(Mute::Inhibition(_)) => true,
@@ -111,17 +114,6 @@ impl DeliveryReader<'_> {
             });
         });
         members
-    }
-
-    fn mute(&self, alert: &AlertRef<'_>) -> Option<Mute> {
-        if let Some(source) = alert.inhibited_by(self.now, &self.coverage) {
-            return Some(Mute::Inhibition(source));
-        }
-
-        let silences = &self.shared.tables.silences;
-        let ids = silences.silenced_by(alert.fingerprint(), alert, self.now);
-        let found = ids.iter().filter_map(|id| silences.get(id, self.now));
-        found.max_by_key(|silence| silence.ends_at).map(Mute::Silence)
     }
 
     fn is_muted_at(&self, group: &GroupFacts, alert: &AlertRef<'_>, at: Timestamp) -> bool {

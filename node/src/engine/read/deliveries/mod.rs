@@ -8,7 +8,7 @@ mod past;
 pub(in crate::engine) mod state;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
@@ -16,7 +16,6 @@ use jiff::Timestamp;
 use tocsin_core::group::GroupId;
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
-use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::Reason;
 use tocsin_core::notification::Status;
 use tocsin_core::resolution::IngestCoverage;
@@ -26,8 +25,9 @@ use crate::engine::active::ActiveConfig;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
 use crate::engine::state::ledgers::LedgerView;
+use crate::engine::state::mute::ClosedHours;
 use member::{GroupFacts, Member};
-use state::{ClosedHours, Delivery, DeliveryState, Target};
+use state::{Delivery, DeliveryState, Target};
 
 /// Alerts whose groups are found under one lock of the groups, for which flushes wait.
 const FOUND_TOGETHER: usize = 1024;
@@ -134,15 +134,8 @@ impl<'a> DeliveryReader<'a> {
     }
 
     fn closed_hours(&mut self, route: &RouteRef) -> Option<Arc<ClosedHours>> {
-        let read = || {
-            Some(Arc::new(ClosedHours {
-                closed: out_of_hours(route, &self.active.config.intervals, self.now)?,
-                route: route.clone(),
-                active: Arc::clone(&self.active),
-                now: self.now,
-                end: OnceLock::new(),
-            }))
-        };
+        let read = || ClosedHours::of(route.routes.get(route.index)?, &self.active, self.now);
+
         self.hours.entry(route.index).or_insert_with(read).clone()
     }
 

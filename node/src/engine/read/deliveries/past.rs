@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
-use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::resolution;
-use tocsin_core::timeline::{EventKind, LOST_SUFFIX, of_fallback};
+use tocsin_core::timeline::{EventKind, Outcome, Recipient};
 
 use super::DeliveryReader;
 use super::state::{Delivery, DeliveryState, Target};
@@ -93,7 +92,7 @@ impl DeliveryReader<'_> {
             for (integration, ledger) in self.active.integrations(&receiver).iter().zip(ledgers) {
                 let Some(at) = ledger.notified_at(hash, alert.since) else { continue };
 
-                let target = self.past_target(&key, &receiver, &integration.addressee.name());
+                let target = self.past_target(&key, &receiver, Some(&integration.recipient()));
                 delivery_to(deliveries, alert.fingerprint, target).set_notified(at);
             }
         }
@@ -117,15 +116,14 @@ impl DeliveryReader<'_> {
                 continue;
             }
 
-            for (name, at) in timeline.confirmations(alert.since) {
-                if name.contains(DRY_RUN) {
+            for (message, at) in timeline.confirmations(alert.since) {
+                if message.outcome == Outcome::DryRun {
                     continue;
                 }
 
-                let lost_by = name.strip_suffix(LOST_SUFFIX);
-                let target = self.past_target(group_key, receiver, lost_by.unwrap_or(name));
+                let target = self.past_target(group_key, receiver, Some(&message.recipient));
                 let delivery = delivery_to(deliveries, alert.fingerprint, target);
-                if lost_by.is_none() {
+                if message.notified().is_some() {
                     delivery.set_notified(at);
                 } else if matches!(delivery.state, DeliveryState::Resolved(_)) {
                     delivery.state = DeliveryState::Lost;
@@ -150,13 +148,13 @@ impl DeliveryReader<'_> {
             alert.timelines.iter().filter(|one| one.timeline.has_ended()).peekable();
         if ended_timelines.peek().is_none() {
             *deliveries = Vec::from_iter(self.groups_of(alert).iter().map(|(key, receiver)| {
-                let delivery = ended(alert.fingerprint, self.past_target(key, receiver, ""));
+                let delivery = ended(alert.fingerprint, self.past_target(key, receiver, None));
                 Delivery { state: DeliveryState::Unknown, ..delivery }
             }));
         } else if deliveries.is_empty() {
             deliveries.extend(ended_timelines.map(|one| Delivery {
                 state: DeliveryState::Resolved(one.timeline.muted_by().cloned().map(Arc::new)),
-                ..ended(alert.fingerprint, self.past_target(&one.group_key, &one.receiver, ""))
+                ..ended(alert.fingerprint, self.past_target(&one.group_key, &one.receiver, None))
             }));
         }
     }
@@ -169,15 +167,21 @@ impl DeliveryReader<'_> {
         })
     }
 
-    fn past_target(&self, group_key: &str, receiver: &str, integration: &str) -> Target {
-        let mut integrations = self.active.integrations(receiver).iter();
-        let fallback = integrations.find(|one| one.is_fallback()).map(|one| one.receiver.clone());
+    fn past_target(&self, group_key: &str, receiver: &str, to: Option<&Recipient>) -> Target {
+        let configured = || {
+            let mut integrations = self.active.integrations(receiver).iter();
+            integrations.find(|one| one.is_fallback()).map(|one| one.receiver.clone())
+        };
+        let named = |stored: Box<str>| match stored.is_empty() {
+            true => configured().unwrap_or_default(),
+            false => stored,
+        };
 
         Target {
             group_key: group_key.into(),
             receiver: receiver.into(),
-            integration: integration.to_owned(),
-            fallback: of_fallback(integration).map(|_| fallback.unwrap_or_default()),
+            integration: to.map(Recipient::to_string).unwrap_or_default(),
+            fallback: to.and_then(|to| to.fallback.clone()).map(named),
             ..Target::default()
         }
     }

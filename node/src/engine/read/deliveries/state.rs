@@ -1,16 +1,13 @@
 //! The state of an alert at an integration, as all views get it.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_core::group::{GroupId, GroupLabels};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::mute::{OutOfHours, opens_soon};
-use tocsin_core::route::RouteRef;
-use tocsin_core::silence::Silence;
 use tocsin_core::timeline::MutedBy;
 
-use crate::engine::active::ActiveConfig;
+use crate::engine::state::mute::Mute;
 use crate::engine::tables::history::Failing;
 
 /// One alert at one integration.
@@ -78,30 +75,6 @@ pub(crate) enum DeliveryState {
     /// The alert has ended, and neither a ledger nor a timeline says who was notified.
     Unknown,
     NoIntegration,
-}
-
-#[derive(Clone)]
-pub(crate) enum Mute {
-    Inhibition(Fingerprint),
-    /// The silence or acknowledgement that ends last.
-    Silence(Arc<Silence>),
-    Hours(Arc<ClosedHours>),
-}
-
-/// The time intervals that mute a route.
-pub(crate) struct ClosedHours {
-    pub(crate) closed: OutOfHours,
-    pub(super) route: RouteRef,
-    pub(super) active: Arc<ActiveConfig>,
-    pub(super) now: Timestamp,
-    pub(super) end: OnceLock<Option<Timestamp>>,
-}
-
-impl ClosedHours {
-    /// `None` if the mute lasts for more than a week. The search is slow, so it runs on demand.
-    pub(crate) fn end(&self) -> Option<Timestamp> {
-        *self.end.get_or_init(|| opens_soon(&self.route, &self.active.config.intervals, self.now))
-    }
 }
 
 impl DeliveryState {

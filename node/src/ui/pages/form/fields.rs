@@ -11,7 +11,7 @@ use tocsin_service::clock::time_zone;
 use super::times::follow;
 use crate::app::{App, Query};
 use crate::message::HOSTS;
-use crate::ui::parts::params::TOO_COSTLY;
+use crate::ui::parts::params::{TOO_COSTLY, lacks_commas};
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, of_typed_host};
 use crate::ui::parts::submission::is_part;
 
@@ -52,6 +52,12 @@ pub(super) struct SilenceForm {
     pub(super) chosen: String,
     /// The rows were pre-filled with nothing but the visitor's team.
     pub(super) has_only_team: bool,
+    /// The same for all submissions of one opened form.
+    pub(super) token: String,
+    /// See [`super::conflict::version`]; empty for a new silence.
+    pub(super) version: String,
+    /// Asks before the form undoes somebody's change.
+    pub(super) question: String,
 }
 
 #[derive(Default, Clone)]
@@ -62,9 +68,16 @@ pub(super) struct MatcherRow {
     pub(super) values: Vec<String>,
     /// The visitor has added the row to a form with further silences, which get it too.
     pub(super) is_added: bool,
+    /// The value is that of an alert, a silence or a quoted matcher, so its blanks are meant.
+    pub(super) is_exact: bool,
 }
 
 impl MatcherRow {
+    /// Whether the form must remember that the value's blanks are meant.
+    pub(super) fn has_exact_blanks(&self) -> bool {
+        self.is_exact && self.value.contains(char::is_whitespace)
+    }
+
     fn is_blank(&self) -> bool {
         self.name.is_empty() && self.value.is_empty()
     }
@@ -191,10 +204,12 @@ pub(super) fn read(
     let own_rows = sent.last("own_rows").parse().unwrap_or(usize::MAX);
     let rows =
         names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(at, ((name, op), value))| {
+            let is_exact = sent.all("exact").any(|exact| exact == value);
             MatcherRow {
                 name: name.trim().to_owned(),
                 op: op.to_owned(),
-                value: value.to_owned(),
+                value: if is_exact { value.to_owned() } else { trimmed(op, value) },
+                is_exact,
                 values: Vec::new(),
                 is_added: at >= own_rows,
             }
@@ -212,6 +227,8 @@ pub(super) fn read(
         creator: text("creator"),
         comment: text("comment"),
         chosen: text("chosen"),
+        token: text("token"),
+        version: sent.last("version").to_owned(),
         annotations: sent
             .all("annotation")
             .zip(sent.all("note"))
@@ -262,6 +279,17 @@ pub(super) fn read(
     form
 }
 
+/// A typed value without the blanks and line ends around it, or around the names of a list.
+fn trimmed(op: &str, value: &str) -> String {
+    let names = Vec::from_iter(value.split('|').map(str::trim));
+    let is_name = |name: &&str| !name.contains(char::is_whitespace) && !name.ends_with('\\');
+
+    if op.ends_with('~') && names.iter().all(is_name) {
+        return names.join("|");
+    }
+    value.trim().to_owned()
+}
+
 fn is_affordable(form: &SilenceForm) -> bool {
     let further = form.further_with_added();
     let wider = form.wider.iter().flat_map(|(_, silences)| silences);
@@ -301,7 +329,7 @@ fn pasted(row: &MatcherRow) -> Option<&str> {
 fn read_pasted(form: &mut SilenceForm, mode: Mode) {
     for row in std::mem::take(&mut form.rows) {
         match pasted(&row).map(|text| parse_matchers(text, mode)) {
-            Some(Ok(parsed)) if lacks_commas(&row, &parsed.value) => {
+            Some(Ok(parsed)) if lacks_commas(pasted(&row).unwrap_or_default(), &parsed.value) => {
                 form.mistakes.push(("matchers", "Put commas between matchers".to_owned()));
                 form.rows.push(row);
             }
@@ -320,12 +348,6 @@ fn read_pasted(form: &mut SilenceForm, mode: Mode) {
     form.rows.truncate(ROWS_MAX + 1);
 }
 
-/// Whether a text such as `a=b c=d` was read as one matcher.
-fn lacks_commas(row: &MatcherRow, parsed: &Matchers) -> bool {
-    let is_quoted = row.name.contains('"') || row.value.contains('"');
-    !is_quoted && parsed.iter().any(|one| one.value().contains(' ') && one.value().contains('='))
-}
-
 /// The field that a rule is about.
 pub(super) fn field_of(rule: &SilenceRule) -> &'static str {
     match rule {
@@ -340,6 +362,7 @@ pub(super) fn row_of(matcher: &Matcher) -> MatcherRow {
         name: matcher.name().to_owned(),
         op: matcher.op().as_str().to_owned(),
         value: matcher.value().to_owned(),
+        is_exact: true,
         ..MatcherRow::default()
     }
 }

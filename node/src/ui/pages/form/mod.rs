@@ -1,6 +1,7 @@
 //! `/silences/new` and `/silences/ID/edit`: the requests of the form for a silence.
 
 mod command;
+mod conflict;
 mod fields;
 mod hints;
 mod prefill;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use tocsin_core::rights::Role;
-use tocsin_core::silence::{InvalidSilence, Silence, State};
+use tocsin_core::silence::{InvalidSilence, Silence, SilenceInput, State};
 use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
@@ -25,7 +26,7 @@ use crate::engine::SilenceError;
 use crate::ui::parts::frame::{error, forbidden, not_found, see_other};
 use crate::ui::parts::submission::{Submission, is_part};
 use fields::{field_of, read};
-use save::{input, store};
+use save::{input, list_as_host, new_ids, store};
 use view::show;
 
 /// The form with the values in its address.
@@ -83,7 +84,16 @@ pub(crate) async fn post(
 
     let mut scoped = form.with_scope(app);
     let now = request.now;
-    if current.is_some_and(|one| is_part(&one, now) && one.state(now) == State::Expired) {
+    let redirect = |stored: &str| {
+        let (up, done) = if id.is_some() { ("../../", "updated") } else { ("../", "created") };
+        see_other(&format!("{up}silences/{stored}?done={done}"))
+    };
+    if let Some(earlier) = new_ids(&scoped).find_map(|id| app.engine.silence(&id)) {
+        return redirect(&earlier.id);
+    }
+
+    scoped.mistakes.extend(list_as_host(app, &form).map(|text| ("matchers", text)));
+    if current.as_ref().is_some_and(|one| is_part(one, now) && one.state(now) == State::Expired) {
         let text = "This silence has expired or been replaced. Open it again from Silences";
         scoped.mistakes.push(("matchers", text.to_owned()));
     }
@@ -92,14 +102,28 @@ pub(crate) async fn post(
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST).await;
     };
 
+    // Every part must be as it was when the question was decided.
     let edited = edited(app, request, id);
-    match store(app, request, &scoped, form.scope, edited.as_ref(), input).await {
-        Ok(set) => {
-            let up = if id.is_some() { "../../" } else { "../" };
-            let done = if id.is_some() { "updated" } else { "created" };
-            see_other(&format!("{up}silences/{}?done={done}", set.id))
+    let parts = edited.iter().flat_map(Submission::parts);
+    let read_at = parts.filter(|part| Some(&*part.id) != id).chain(&current);
+    let input = SilenceInput { read_at: read_at.map(|one| one.updated_at).max(), ..input };
+
+    let question = |current: &Silence| conflict::question(&form, &input, current, now);
+    let result = match current.as_deref().and_then(question) {
+        Some(_) => Err(SilenceError::Invalid(InvalidSilence::Changed)),
+        None => store(app, request, &scoped, form.scope, edited.as_ref(), input.clone()).await,
+    };
+
+    match (result, id.and_then(|id| app.engine.silence(id))) {
+        (Ok(set), _) => redirect(&set.id),
+        (Err(SilenceError::Invalid(InvalidSilence::Changed)), Some(changed)) => {
+            let Some(question) = question(&changed) else { return redirect(&changed.id) };
+
+            form.question = question;
+            form.version = conflict::version(&changed);
+            show(app, request, id, form, false, StatusCode::CONFLICT).await
         }
-        Err(error) => {
+        (Err(error), _) => {
             let status =
                 if error.is_forbidden() { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
             form.mistakes.push(match error {

@@ -8,10 +8,12 @@ use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::{Silence, State};
 use tocsin_service::duration::format_duration;
 
+use super::conflict;
 use super::fields::{SilenceForm, compile, row_of};
 use super::times::{field, follow, zone};
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::cover::ChosenAlerts;
+use crate::ui::parts::frame::form_token;
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, as_typed_host};
 use crate::ui::parts::submission::{ANNOTATION, Submission, is_part};
@@ -29,6 +31,9 @@ pub(super) fn form(
     let here = zone(query.last("zone"));
 
     let mut form = SilenceForm { zone: query.last("zone").to_owned(), ..SilenceForm::default() };
+    form.token = form_token();
+    form.version = known.filter(|_| is_edit).map(conflict::version).unwrap_or_default();
+
     let length = app.engine.options().silence_rules().allowed(LENGTH);
     (form.length, form.by) = (format_duration(length), "length");
 

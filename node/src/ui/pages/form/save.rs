@@ -4,14 +4,47 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::Matchers;
+use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::silence::{SilenceInput, check_sets};
 
-use super::fields::{ROWS_MAX, SilenceForm, further, raw, row_of};
+use super::fields::{MatcherRow, ROWS_MAX, SilenceForm, compile, further, raw, row_of};
 use crate::app::{App, HttpRequest};
-use crate::engine::{SilenceError, SilenceSet};
-use crate::ui::parts::scopes::Scope;
+use crate::engine::{AlertQuery, SilenceError, SilenceSet, derived_id};
+use crate::message::HOSTS;
+use crate::ui::parts::scopes::{SILENCES_MAX, Scope};
 use crate::ui::parts::submission::{self, ANNOTATION, Submission};
+
+/// The IDs for the form's new silences, which a second submission of equal content gets again.
+pub(super) fn new_ids(form: &SilenceForm) -> impl Iterator<Item = Box<str>> + use<> {
+    let SilenceForm { further, starts, creator, comment, annotations, .. } = form;
+    let end = if form.by == "ends" { &form.ends } else { &form.length };
+    let content = (form.matchers_hash(), further, starts, end, creator, comment, annotations);
+
+    let content = format!("{content:?}");
+    let token = form.token.clone();
+    (0..SILENCES_MAX).map(move |part| derived_id(&token, &format!("{part} {content}")))
+}
+
+/// The mistake of a typed host or pod with blanks that no alert has. A browser turns a pasted list's line
+/// ends into blanks.
+pub(super) fn list_as_host(app: &App, form: &SilenceForm) -> Option<String> {
+    let is_list = |row: &&MatcherRow| {
+        let is_name = HOSTS.contains(&&*row.name) || row.name == "pod";
+        !row.is_exact && (row.value.contains('\n') || (is_name && row.value.contains(' ')))
+    };
+    let is_unknown = |row: &&MatcherRow| {
+        let matchers = Vec::from_iter(compile(row));
+        app.engine.find_alerts(&AlertQuery { matchers, ..AlertQuery::default() }).is_empty()
+    };
+
+    let MatcherRow { name, value, .. } = form.filled().filter(is_list).find(is_unknown)?;
+    let hosts = Vec::from_iter(value.split_whitespace()).join("|");
+    Some(format!(
+        "No alert has this {name} with blanks. For several values, choose =~ and write {hosts}. \
+         To keep the blanks, paste {} into an empty row",
+        Matcher::equal(&**name, &**value)
+    ))
+}
 
 /// The silence to store; `None` with the mistakes noted in the form.
 pub(super) fn input(
@@ -55,6 +88,8 @@ pub(super) fn input(
     }
     Some(SilenceInput {
         id: id.unwrap_or("").into(),
+        new_id: new_ids(form).next().unwrap_or_default(),
+        read_at: None,
         matcher_sets: vec![form.rows.iter().map(raw).collect()],
         starts_at: starts,
         ends_at: ends,
@@ -85,13 +120,16 @@ pub(super) async fn store(
     // With the old mark, the parts of other teams still lead to the edited parts.
     let is_unchanged =
         edited.is_some_and(|edited| silences.iter().all(|one| edited.began_with(one)));
+    let new_mark = submission::mark(scope, &silences, &input.new_id);
     let input = match is_unchanged || silences.len() == 1 {
         true => marked(input, old_mark),
-        false => marked(input, Some(&submission::mark(scope, &silences))),
+        false => marked(input, Some(&new_mark)),
     };
 
+    let mut new_ids = new_ids(form);
     let part = |(id, matchers): (&str, &Matchers)| SilenceInput {
         id: id.into(),
+        new_id: new_ids.next().unwrap_or_default(),
         matcher_sets: vec![matchers.iter().map(|matcher| raw(&row_of(matcher))).collect()],
         ..input.clone()
     };

@@ -19,7 +19,15 @@ pub(super) fn follow(form: &mut SilenceForm, current: Option<&Silence>, now: Tim
     if let Some((starts, ends)) = written.period(&form.length).filter(|_| form.by == "length") {
         // One that has begun is silenced from now on.
         form.starts = if now < starts { field(starts, &here) } else { String::new() };
-        (form.ends, form.by) = (field(ends, &here), "ends");
+        form.ends = field(ends, &here);
+
+        // A field cannot name the second of two equal hours, so the length goes on deciding.
+        if moment(&form.ends, &here).is_some_and(|read| time::since(ends, read).as_secs() >= 60) {
+            form.start_at = Some(starts).filter(|starts| now < *starts);
+            form.end_at = Some(ends);
+            return;
+        }
+        form.by = "ends";
     }
     let read = |text: &str, known: Option<Timestamp>| match known {
         Some(known) if field(known, &here) == text => Some(known),

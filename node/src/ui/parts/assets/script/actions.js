@@ -4,39 +4,17 @@ const countSelected = () => {
   for (const one of $$('[data-picked]')) write(one, `${$$('#list .pick:checked').length} selected`);
 };
 
-/** Acknowledges under the stored name, without leaving the page. */
-const acknowledge = async (event) => {
-  const { target: form, submitter: button } = event;
-  const name = form.elements.creator;
-  if (form.dataset.take) {
-    if (name) save('defaultCreator', name.value);
-    return;
-  }
-  if (button.matches('[data-ask]')) return;
+/** Shows the result of a button that has acknowledged or withdrawn without leaving the page. */
+const showAcknowledged = (form, button) => {
+  // A held list keeps its form, whose next submission is no repetition.
+  if (form.token) form.token.value = crypto.getRandomValues(new Uint32Array(4)).join('');
+  getSelection().removeAllRanges();
 
-  event.preventDefault();
-  name.value = saved('defaultCreator');
-  const action = hiddenField(button.name, button.value);
-  form.append(action);
+  const group = button.closest('.group');
+  if (group) actedGroups.add(key(group));
 
-  const body = new URLSearchParams(new FormData(form));
-  const request = fetch(form.action, { method: 'POST', body, redirect: 'manual' });
-  const response = await request.catch(() => undefined);
-
-  if (response?.type === 'opaqueredirect') {
-    action.remove();
-    getSelection().removeAllRanges();
-
-    const group = button.closest('.group');
-    if (group) actedGroups.add(key(group));
-    refresh(Boolean(group));
-    return;
-  }
-
-  // A question or an error needs a page of its own. A refresh may have removed field or form.
-  form.append(action);
-  if (!form.isConnected) document.body.append(form);
-  form.submit();
+  abortLoad();
+  return refresh(Boolean(group));
 };
 
 const startActions = () => {
@@ -56,7 +34,7 @@ const startActions = () => {
     const without = saved('leaveOut');
 
     if (form.id === 'pick' && without) form.append(hiddenField('without', without));
-    if (form.matches('[data-take]')) acknowledge(event);
+    if (form.creator?.matches('[data-creator]')) save('defaultCreator', form.creator.value);
   });
 
   on('click', ({ target }) => {

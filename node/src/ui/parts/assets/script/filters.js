@@ -54,6 +54,8 @@ const startFilters = () => {
     if (target.matches('[data-type]')) filterByTyping(target.form);
   });
   on('change', ({ target }) => {
+    if (target.matches('[data-period]'))
+      for (const name of ['from', 'to']) target.form[name].value = '';
     if (target.matches('[data-go]')) target.form.requestSubmit();
   });
 
@@ -70,9 +72,9 @@ const startFilters = () => {
 
   on('keydown', (event) => {
     const isEmpty = event.target.id === 'filter' && event.target.value === '';
-    if (event.key !== 'Backspace' || !isEmpty || !$('.chosen')) return;
+    if (event.key !== 'Backspace' || !isEmpty || !$('.chosen > span')) return;
 
     event.preventDefault();
-    editFilter($$('.chosen').at(-1));
+    editFilter($$('.chosen > span').at(-1).parentNode);
   });
 };

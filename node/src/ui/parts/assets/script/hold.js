@@ -66,7 +66,7 @@ const followMarks = (page) => {
 
 const listStates = (page) =>
   $$('#list [data-key]', page)
-    .map((node) => key(node) + node.className + node.dataset.count)
+    .map((node) => key(node) + node.className + node.dataset.count + $('.held a', node)?.text)
     .join();
 
 const changeButton = (page) => {
@@ -79,10 +79,13 @@ const changeButton = (page) => {
   return make('button', { className: 'button primary', onclick: () => showHeld?.() }, text);
 };
 
+/** The notice of an unanswered action stays until it is dismissed. */
+const showNews = (node) => $('#news').replaceChildren(node, ...$$('#unanswered'));
+
 /** Equal notes stay in place, so that their button does not move either. */
 const announce = (notes) => {
   const sum = notes.map((node) => key(node) || node.textContent).join();
-  if ($('#news > *')?.sum !== sum) $('#news').replaceChildren(make('div', { sum }, ...notes));
+  if ($('#news > *')?.sum !== sum) showNews(make('div', { sum }, ...notes));
 };
 
 /** Announces what a newer page changes, until `show` is called. */
@@ -101,7 +104,7 @@ const hold = (page, hasList, show) => {
 const endHold = (keepsBanners) => {
   showHeld = undefined;
   actedGroups.clear();
-  announce(keepsBanners ? $$('#news .banner') : []);
+  announce(keepsBanners ? $$('#news .banner:not(#unanswered)') : []);
 };
 
 const startHolding = () => {

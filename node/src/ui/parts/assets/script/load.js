@@ -3,6 +3,8 @@
 const ALL_PARTS = ['#top', '#banners', '#main', '#foot'];
 /** The parts that follow the filter while somebody types. */
 const FILTERED_PARTS = ['#problem', '#state', '#list', '.strip'];
+const RETRIES_AFTER_MS = [3000, 6000];
+const LOAD_MAX_MS = 30000;
 const TITLE_COUNT = /^\((\d+|\?)\)/;
 
 let loadCount = 0;
@@ -10,19 +12,41 @@ let runningLoad;
 let isRefreshDue = false;
 /** Whether the list is the short one that is shown while somebody types. */
 let isBrief = false;
-let lostSince;
+
+/** A frozen node never responds, but a balancer sends the next request to another node. */
+const fetchPage = (url, options) =>
+  new Promise((resolve, reject) => {
+    const headers = { accept: 'text/html' };
+    const request = () => fetch(url, { headers, cache: 'no-store', ...options });
+
+    const retry = () => {
+      showLost();
+      request().then(settle(resolve), () => {});
+    };
+    const timers = RETRIES_AFTER_MS.map((delay) => setTimeout(retry, delay));
+    const settle = (finish) => (result) => {
+      timers.forEach(clearTimeout);
+      finish(result);
+    };
+    request().then(settle(resolve), settle(reject));
+  });
+
+const abortLoad = () => {
+  runningLoad?.controller.abort();
+  runningLoad = undefined;
+};
 
 /** The newest request wins. `live` means that the reader has not asked for the page. */
 const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live = false } = {}) => {
   const number = ++loadCount;
   const until = force ? performance.now() : 0;
   const controller = new AbortController();
-  runningLoad?.controller.abort();
-  runningLoad = { controller, startedAt: Date.now() };
+  abortLoad();
+  runningLoad = { controller };
+  const limit = setTimeout(() => controller.abort(new Error('no response')), LOAD_MAX_MS);
 
   try {
-    const headers = { accept: 'text/html' };
-    const response = await fetch(url, { signal: controller.signal, headers, ...options });
+    const response = await fetchPage(url, { signal: controller.signal, ...options });
     if (response.redirected && options.method) return location.assign(response.url);
 
     const page = new DOMParser().parseFromString(await response.text(), 'text/html');
@@ -35,6 +59,8 @@ const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live 
   } catch (error) {
     if (error.name !== 'AbortError') showLost();
   } finally {
+    clearTimeout(limit);
+    controller.abort();
     if (number === loadCount) {
       runningLoad = undefined;
       if (isRefreshDue) refresh();
@@ -43,7 +69,7 @@ const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live 
 };
 
 const adopt = (page, parts, until, live) => {
-  clearLost();
+  $('#lost')?.remove();
   readServerClock(page);
   document.title = page.title || document.title;
   document.body.dataset.versions = page.body.dataset.versions ?? '';
@@ -58,6 +84,7 @@ const adopt = (page, parts, until, live) => {
     showTimes();
     fillInSettings();
     countSelected();
+    offerFile();
     awaitFlush();
   };
   const showAll = () => {
@@ -92,7 +119,7 @@ const urlOf = (form, button) => {
 
 const refresh = (live = true) => {
   // A refresh would abort the running request, and in a storm no request would ever finish.
-  isRefreshDue = live && Boolean(runningLoad) && Date.now() - runningLoad.startedAt < 30000;
+  isRefreshDue = live && Boolean(runningLoad);
   if (isRefreshDue) return;
 
   // The result of a form has no address, so a refresh would lose it.
@@ -108,17 +135,16 @@ const refresh = (live = true) => {
 };
 
 const showLost = (reason = 'No connection to this node') => {
-  lostSince ??= new Date(serverNow());
   showHeld = undefined;
   document.title = document.title.replace(TITLE_COUNT, '(?)');
   if ($('#lost')) return;
 
-  const text = `${reason}. What you see is from ${exact(lostSince)}; trying again.`;
-  const banner = make('p', { id: 'lost', className: 'banner bad', role: 'alert' }, text);
-  $('#news').replaceChildren(banner);
+  // The footer changes only together with the page's data.
+  const { dateTime } = $('#foot time');
+  const age = make('time', { dateTime, className: 'ago' });
+  const texts = [`${reason}. What you see is from `, age, '; trying again.'];
+
+  showNews(make('p', { id: 'lost', className: 'banner bad', role: 'alert' }, ...texts));
+  showTimes();
 };
 
-const clearLost = () => {
-  lostSince = undefined;
-  $('#lost')?.remove();
-};

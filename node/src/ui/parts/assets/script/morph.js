@@ -1,5 +1,8 @@
 // Updates a part of the page, but keeps the focus, ticks, open details and typed text.
 
+/** The attributes that the reader or the script sets. */
+const OWN_ATTRIBUTES = ['open', 'data-at', 'aria-busy'];
+
 const key = (node) => node.dataset?.key ?? node.dataset?.part ?? node.id ?? '';
 
 /** A field that the reader has touched after the time `until` keeps its value. */
@@ -46,7 +49,7 @@ const morphAttributes = (from, to) => {
     if (name !== 'open' && from.getAttribute(name) !== value) from.setAttribute(name, value);
   }
   for (const { name } of [...from.attributes]) {
-    if (name !== 'open' && name !== 'data-at' && !to.hasAttribute(name)) from.removeAttribute(name);
+    if (!OWN_ATTRIBUTES.includes(name) && !to.hasAttribute(name)) from.removeAttribute(name);
   }
 };
 

@@ -35,7 +35,6 @@ const startSilenceForm = () => {
     const { target: form, submitter: button } = event;
     if (!form.matches('[data-form]')) return;
 
-    save('defaultCreator', $('[data-creator]', form).value);
     if (button?.name === 'do' && button.value !== 'preview') return;
 
     event.preventDefault();
@@ -60,12 +59,14 @@ const startSilenceForm = () => {
   if (form) prepareForm(form);
 };
 
-const startImport = () => {
-  const chooser = $('[data-file]');
-  if (!chooser) return;
+/** Only the script can read a chosen file. */
+const offerFile = () => $('[data-file]')?.removeAttribute('hidden');
 
-  chooser.hidden = false;
-  $('input', chooser).addEventListener('change', async ({ target }) => {
+const startImport = () => {
+  offerFile();
+  on('change', async ({ target }) => {
+    if (!target.matches('[data-file] input')) return;
+
     $('#json').value = await target.files[0].text();
     $('[value=look]').click();
   });

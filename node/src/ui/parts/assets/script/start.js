@@ -12,6 +12,7 @@ const start = () => {
   startClipboard();
   startKeys();
   startImport();
+  startSubmitting();
 
   // The silence form needs the reader's name.
   startSettings();

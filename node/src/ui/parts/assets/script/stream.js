@@ -49,9 +49,12 @@ const listen = () => {
   for (const type of ['hello', 'beat', 'changed']) stream.addEventListener(type, noteEvent);
 
   stream.addEventListener('hello', () => {
-    clearLost();
     if (mayHaveMissedEvents) refresh();
     mayHaveMissedEvents = false;
+  });
+  // Only a loaded page ends the notice: the stream may come from another node than the pages.
+  stream.addEventListener('beat', () => {
+    if ($('#lost')) refresh();
   });
   stream.addEventListener('changed', ({ data }) => {
     const changed = data.split(' ');

@@ -1,0 +1,207 @@
+//! Describes an outage for the web UI, the API and amtool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tocsin_core::label::Fingerprint;
+use tocsin_core::outages::Outage;
+use tocsin_core::time;
+use tocsin_core::timeline::{self, EndCause, Notification, Outcome, Recipient};
+
+use crate::engine::state::Shared;
+use crate::engine::tables::timeline::{AlertTimeline, timeline_key};
+
+/// An outage as people and programs read it.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OutageView {
+    /// The receiver of the group.
+    pub receiver: String,
+    /// The labels of the group.
+    pub labels: BTreeMap<String, String>,
+    /// Of its most severe alert, as `severity`, `summary` and `fingerprint` are.
+    pub name: String,
+    /// May be empty.
+    pub severity: String,
+    /// Cut short; empty in what earlier releases have stored.
+    pub summary: String,
+    /// Leads to the alert's page.
+    pub fingerprint: String,
+    /// The number of its alerts.
+    pub alerts: usize,
+    /// When its first alert fired.
+    pub starts_at: Timestamp,
+    /// When its last alert ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<Timestamp>,
+    /// `firing`, `resolved`, `expired`, or `ended` if the cause is not known.
+    pub state: String,
+    /// The receiver's integrations that were notified.
+    pub notified: Vec<String>,
+    /// The same for the receiver's fallback.
+    pub fallback_notified: Vec<String>,
+    /// The first firing message of each integration, the earliest first.
+    #[serde(default)]
+    pub notifications: Vec<FirstMessage>,
+    /// Who has acknowledged alerts.
+    pub acknowledged_by: Vec<String>,
+    /// The first acknowledgement of each person, the earliest first.
+    #[serde(default)]
+    pub acknowledgements: Vec<FirstAcknowledgement>,
+    /// `silenced`, `inhibited` or `muted`, if alerts were.
+    pub mutes: Vec<String>,
+    /// Some of its events are no longer known.
+    pub incomplete: bool,
+    /// Its last alert has arrived only as a resolution.
+    #[serde(default)]
+    pub arrived_after_end: bool,
+}
+
+/// The first message of an outage to one integration.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FirstMessage {
+    /// When the message was sent.
+    pub at: Timestamp,
+    /// The group's receiver, or its fallback if the history has that name.
+    pub receiver: String,
+    /// Such as `slack 2`.
+    pub integration: String,
+    /// The integration is that of a fallback.
+    pub fallback: bool,
+    /// Whether the message has reached anybody.
+    pub outcome: Outcome,
+}
+
+/// The first time that a person has acknowledged an alert of an outage.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FirstAcknowledgement {
+    /// When the acknowledgement began.
+    pub at: Timestamp,
+    /// The owner.
+    pub by: String,
+}
+
+impl OutageView {
+    /// Who was notified, or why nobody was.
+    #[must_use]
+    pub fn notified_text(&self) -> String {
+        let receiver = &self.receiver;
+        let own = format!("{receiver} by {}", self.notified.join(", "));
+        let fallback = format!("{} by {}", self.fallback(), self.fallback_notified.join(", "));
+
+        let mut text = match (self.notified.is_empty(), self.fallback_notified.is_empty()) {
+            (false, true) => own,
+            (false, false) => format!("{own}; {fallback}"),
+            (true, false) => format!("only {fallback}"),
+            (true, true) if self.incomplete => format!("no longer known ({receiver})"),
+            (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
+            (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
+        };
+
+        for one in self.notifications.iter().filter(|one| one.outcome != Outcome::Delivered) {
+            text += &format!("; {}{}", one.integration, one.outcome.remark());
+        }
+
+        if self.arrived_after_end { format!("{text}; {}", timeline::MISSED) } else { text }
+    }
+
+    /// Such as `backup (fallback of pager)`.
+    fn fallback(&self) -> String {
+        let mut names = self.notifications.iter().map(|one| &*one.receiver);
+        let name = names.find(|name| *name != self.receiver).unwrap_or_default();
+
+        Recipient { fallback: Some(name.into()), integration: "".into() }.in_words(&self.receiver)
+    }
+
+    /// Each message with its time, such as `10:02 pager by sns`.
+    pub fn notification_lines(&self, date: impl Fn(Timestamp) -> String) -> Vec<String> {
+        let line = |one: &FirstMessage| {
+            let whom = if one.fallback { self.fallback() } else { one.receiver.clone() };
+            format!("{} {whom} by {}{}", date(one.at), one.integration, one.outcome.remark())
+        };
+        self.notifications.iter().map(line).collect()
+    }
+
+    /// Each owner with the time, such as `10:05 ann`.
+    pub fn acknowledgement_lines(&self, date: impl Fn(Timestamp) -> String) -> Vec<String> {
+        self.acknowledgements.iter().map(|one| format!("{} {}", date(one.at), one.by)).collect()
+    }
+
+    /// How the outage has ended.
+    #[must_use]
+    pub fn end_text(&self) -> &str {
+        match self.state.as_str() {
+            "resolved" => "resolved by its source",
+            "expired" => timeline::EXPIRED,
+            "firing" => "still firing",
+            _ => "resolved or expired",
+        }
+    }
+
+    /// How long the outage has lasted, in words.
+    #[must_use]
+    pub fn length_text(&self, now: Timestamp) -> String {
+        let length = time::span(time::since(self.ends_at.unwrap_or(now), self.starts_at));
+        if self.incomplete { format!("at least {length}") } else { length }
+    }
+}
+
+impl Shared {
+    /// See [`crate::engine::Handle::describe_outage`].
+    pub(in crate::engine) fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
+        let alert: Fingerprint = outage.lead.1;
+        let stored = self.tables.timelines.get(&timeline_key(alert, outage.group))?;
+        let AlertTimeline { labels, group_labels, receiver, timeline, .. } = stored;
+
+        let notified = |is_fallback: bool| {
+            let all = outage.notified().filter(|one| one.fallback.is_some() == is_fallback);
+            Vec::from_iter(BTreeSet::from_iter(all.map(|one| one.integration.to_string())))
+        };
+
+        let message = |(Notification { recipient, outcome, .. }, at): &(_, _)| FirstMessage {
+            at: *at,
+            receiver: recipient.receiver(&receiver).to_owned(),
+            integration: recipient.integration.to_string(),
+            fallback: recipient.fallback.is_some(),
+            outcome: *outcome,
+        };
+        let mut notifications = Vec::from_iter(outage.messages.iter().map(message));
+        notifications.sort_by_key(|one| one.at);
+
+        let owners = outage.owners.iter();
+        let owners = owners.map(|(by, at)| FirstAcknowledgement { at: *at, by: by.to_string() });
+        let mut acknowledgements = Vec::from_iter(owners);
+        acknowledgements.sort_by_key(|one| one.at);
+
+        let name =
+            if outage.lead.2.is_empty() { alert.to_string() } else { outage.lead.2.to_string() };
+
+        Some(OutageView {
+            receiver: receiver.into(),
+            labels: group_labels.iter().map(|(name, value)| (name.into(), value.into())).collect(),
+            name: if outage.has_other_names { name + " and others" } else { name },
+            severity: labels.get("severity").to_owned(),
+            summary: timeline.summary().to_owned(),
+            fingerprint: alert.to_string(),
+            alerts: outage.alerts.len(),
+            starts_at: outage.starts_at,
+            ends_at: outage.end.map(|(at, _)| at),
+            state: match outage.end {
+                None => "firing",
+                Some((_, EndCause::Resolved | EndCause::Missed)) => "resolved",
+                Some((_, EndCause::Expired)) => "expired",
+                Some((_, EndCause::Unknown)) => "ended",
+            }
+            .to_owned(),
+            notified: notified(false),
+            fallback_notified: notified(true),
+            notifications,
+            acknowledged_by: outage.owners.iter().map(|(by, _)| by.to_string()).collect(),
+            acknowledgements,
+            mutes: outage.mutes.iter().map(ToString::to_string).collect(),
+            incomplete: outage.is_incomplete,
+            arrived_after_end: outage.end.is_some_and(|(_, cause)| cause == EndCause::Missed),
+        })
+    }
+}
