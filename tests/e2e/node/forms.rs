@@ -177,7 +177,11 @@ fn blanks_around_pasted_hosts_mute_these_hosts() {
 #[test]
 fn a_page_counts_links_and_acknowledges_what_it_shows() {
     let node = start();
-    let alert = |name, cluster, env, severity| json!({"alertname": name, "cluster": cluster, "env": env, "severity": severity});
+    let alert = |name, cluster, env, level| {
+        json!({
+            "alertname": name, "cluster": cluster, "env": env, "severity": level,
+        })
+    };
     fire(
         &node,
         &[

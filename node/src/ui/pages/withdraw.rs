@@ -41,7 +41,9 @@ pub(super) fn question(
     ending: &[AcknowledgedAlert],
 ) -> Option<Response<Body>> {
     let version = ending.iter().map(|one| one.silence.updated_at.as_millisecond()).max()?;
-    let has_changed = button.version.is_some_and(|shown| version > shown);
+
+    // A button without a version, such as *Undo*, selects by itself what it may end.
+    let has_changed = version > button.version?;
 
     // A visitor without a name may be the owner, but not of two people's acknowledgements.
     let mut owners = BTreeSet::from_iter(ending.iter().map(|one| &*one.silence.created_by));

@@ -25,8 +25,8 @@ pub(super) fn new_ids(form: &SilenceForm) -> impl Iterator<Item = Box<str>> + us
     (0..SILENCES_MAX).map(move |part| derived_id(&token, &format!("{part} {content}")))
 }
 
-/// The mistake of a typed host or pod with blanks that no alert has. A browser turns a pasted list's line
-/// ends into blanks.
+/// The mistake of a typed host or pod with blanks that no alert has. A browser turns the line ends
+/// of a pasted list into blanks.
 pub(super) fn list_as_host(app: &App, form: &SilenceForm) -> Option<String> {
     let is_list = |row: &&MatcherRow| {
         let is_name = HOSTS.contains(&&*row.name) || row.name == "pod";

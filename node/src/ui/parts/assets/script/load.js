@@ -147,4 +147,3 @@ const showLost = (reason = 'No connection to this node') => {
   showNews(make('p', { id: 'lost', className: 'banner bad', role: 'alert' }, ...texts));
   showTimes();
 };
-
