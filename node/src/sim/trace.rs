@@ -113,6 +113,11 @@ impl Request {
         matches!(self.status, 200 | 504)
     }
 
+    /// Whether the sender has learned that the message was accepted.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.status == 200 && self.has_response
+    }
+
     /// Whether the sender could not tell from the response that the message was not accepted.
     pub(super) fn may_have_arrived(&self) -> bool {
         !self.has_response || matches!(self.status, 200 | 500 | 502 | 504)

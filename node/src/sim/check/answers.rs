@@ -24,25 +24,22 @@ pub(in crate::sim) fn wrong_answers(scenario: &Scenario, trace: &Trace) -> Vec<S
     };
 
     let wrong = trace.answers.iter().filter(|answer| !is_right(scenario, trace, answer));
-    let in_history = trace.history.iter().filter(|answer| !is_confirmed(trace, answer));
+    let in_history = trace.history.iter().filter(|answer| !was_accepted(trace, answer));
     wrong.map(describe).chain(in_history.map(|answer| format!("{answer:?}"))).collect()
 }
 
 /// Whether the receiver has accepted one of the alerts as firing.
-fn is_confirmed(trace: &Trace, answer: &HistoryAnswer) -> bool {
+fn was_accepted(trace: &Trace, answer: &HistoryAnswer) -> bool {
     trace.requests.iter().any(|request| {
-        request.status == 200
-            && request.has_response
+        request.is_confirmed()
             && answer.endpoints.as_ref().is_none_or(|all| all.contains(&request.endpoint))
             && answer.alerts.iter().any(|alert| request.firing.contains(alert))
     })
 }
 
 fn is_right(scenario: &Scenario, trace: &Trace, answer: &Answer) -> bool {
-    let is_confirmed = |request: &&Request| {
-        request.status == 200 && request.has_response && request.firing.contains(&answer.alert)
-    };
-    let confirmed = || trace.requests.iter().filter(is_confirmed);
+    let listing = || trace.requests.iter().filter(|one| one.firing.contains(&answer.alert));
+    let confirmed = || listing().filter(|request| request.is_confirmed());
 
     let has_accepted = |endpoint: &Option<usize>| {
         confirmed().any(|request| endpoint.is_none_or(|endpoint| endpoint == request.endpoint))

@@ -18,7 +18,9 @@ pub(crate) const ENVIRONMENTS_MAX: usize = 6;
 /// Stands for alerts without the label. Production may be the one environment that has none.
 const OTHER: &str = "other";
 
-type Values = BTreeSet<String>;
+/// The rank and the word of a severity.
+type Severity = (u8, String);
+type Values = BTreeMap<String, Severity>;
 
 pub(crate) fn of_firing<'a>(view: &'a AlertView<'_>) -> Relevance<'a> {
     Relevance::of(view.alert.labels()).with_texts(view.alert.annotations())
@@ -44,15 +46,19 @@ pub(crate) fn environment_of<'a>(
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// The values that alerts have for each of [`ENVIRONMENTS`]. A missing label is an empty value.
+/// The values that alerts have for each of [`ENVIRONMENTS`], each with the worst severity among its
+/// alerts. A missing label is an empty value.
 fn environment_values(engine: &Handle, alerts: &[Fingerprint]) -> [(&'static str, Values); 3] {
     let mut found = ENVIRONMENTS.map(|name| (name, Values::new()));
 
     engine.each_stored(alerts, |alert| {
+        let word = alert.label("severity");
+        let rank = severity_rank(word);
+
         for (name, values) in &mut found {
             let value = alert.label(name);
-            if !values.contains(value) {
-                values.insert(value.to_owned());
+            if values.get(value).is_none_or(|(known, _)| rank < *known) {
+                values.insert(value.to_owned(), (rank, word.to_owned()));
             }
         }
     });
@@ -64,8 +70,9 @@ pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec
     let all = environment_values(engine, alerts).into_iter();
 
     let chip = |(name, mut values): (&str, Values)| {
-        let other = values.remove("").then(|| OTHER.to_owned());
-        Chip::short(name, &Vec::from_iter(once(in_words(&values)).chain(other)).join(", "))
+        let other = values.remove("").map(|_| OTHER.to_owned());
+        let named = in_words(&values.into_keys().collect());
+        Chip::short(name, &Vec::from_iter(once(named).chain(other)).join(", "))
     };
     all.filter(|(_, values)| values.len() > 1).map(chip).collect()
 }
@@ -80,33 +87,26 @@ pub(crate) struct Badges {
     milder: BTreeMap<String, String>,
 }
 
-/// The rank and the word of a severity.
-type Severity = (u8, String);
-
 impl Badges {
     /// Includes the alerts that have no row. Also returns the worst severity of all.
     pub(crate) fn of(engine: &Handle, alerts: &[Fingerprint]) -> (Vec<Self>, String) {
-        let mut worst = ENVIRONMENTS.map(|name| (name, BTreeMap::<String, Severity>::new()));
+        let found = environment_values(engine, alerts);
+        let (rank, word) = found[0].1.values().min().cloned().unwrap_or_default();
 
-        engine.each_stored(alerts, |alert| {
-            let word = alert.label("severity");
-            let rank = severity_rank(word);
-
-            for (name, values) in &mut worst {
-                let value = alert.label(name);
-                if values.get(value).is_none_or(|(known, _)| rank < *known) {
-                    values.insert(value.to_owned(), (rank, word.to_owned()));
-                }
-            }
-        });
-
-        let (rank, word) = worst[0].1.values().min().cloned().unwrap_or_default();
-        let badges = worst.into_iter().map(|(name, values)| Self::new(name, values, rank));
+        let badges = found.into_iter().map(|(name, values)| Self::new(name, values, rank));
         (badges.filter(|one| !one.first.is_empty()).collect(), word)
     }
 
-    fn new(name: &str, mut values: BTreeMap<String, Severity>, worst_rank: u8) -> Self {
-        let other = values.remove("").map(|_| OTHER.to_owned());
+    fn new(name: &str, mut values: Values, worst_rank: u8) -> Self {
+        let milder_word = |(rank, word): Severity| {
+            let word = if word.is_empty() { "no severity".to_owned() } else { word };
+            (rank > worst_rank).then_some(word)
+        };
+
+        let other = values.remove("").map(|severity| match milder_word(severity) {
+            Some(word) => format!("{OTHER}: {word}"),
+            None => OTHER.to_owned(),
+        });
         let hidden = values.len().saturating_sub(ENVIRONMENTS_MAX);
         let more = (hidden > 0).then(|| format!("{hidden} more"));
         let rest = Vec::from_iter(more.into_iter().chain(other)).join(", ");
@@ -115,12 +115,9 @@ impl Badges {
         values.sort_by_key(|(_, (rank, _))| *rank);
 
         let mut badges = Self { first: Vec::new(), rest, milder: BTreeMap::new() };
-        for (value, (rank, word)) in values.into_iter().take(ENVIRONMENTS_MAX) {
+        for (value, severity) in values.into_iter().take(ENVIRONMENTS_MAX) {
             let chip = Chip::short(name, &value);
-            if rank > worst_rank {
-                let word = if word.is_empty() { "no severity".to_owned() } else { word };
-                badges.milder.insert(chip.value.clone(), word);
-            }
+            badges.milder.extend(milder_word(severity).map(|word| (chip.value.clone(), word)));
             badges.first.push(chip);
         }
         badges
