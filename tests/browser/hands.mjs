@@ -5,6 +5,7 @@ import { post, silence } from './seed.mjs';
 
 const { base, into } = given;
 const LATENCY_MS = 300;
+const DOUBLE_CLICK_MS = 500;
 
 const read = async (path) => (await fetch(`${base}/api/v2/${path}`)).json();
 const owners = async () => (await read('acknowledgements')).map((one) => one.createdBy).join();
@@ -79,6 +80,18 @@ async function doubleClicks(t) {
   await t.close(ann);
 }
 
+/** Over a fast link, the second click of a double click would hit the next page's button. */
+async function fastLink(t) {
+  const page = await t.page();
+  await page.goto(`${base}/silences/${await silence(base, [['rack', 'c3']])}`);
+
+  const clickedAt = Date.now();
+  await page.locator('button[value=extend]').click();
+  await page.waitForURL(/done=extended/, { waitUntil: 'commit' });
+  assert.ok(Date.now() - clickedAt >= DOUBLE_CLICK_MS, 'the page outlasts a double click');
+  await t.close(page);
+}
+
 async function twoPeople(t) {
   const [ann, bob] = [await person(t, 'ann', { width: 390 }), await person(t, 'bob')];
   const [{ fingerprint }] = await read('alerts');
@@ -103,14 +116,14 @@ async function twoPeople(t) {
   const id = await silence(base, [['rack', 'b2']], { comment: 'shared', createdBy: 'ann' });
   await ann.goto(`${base}/silences/${id}/edit`);
   await bob.goto(`${base}/silences/${id}/edit`);
-  await bob.locator('[name=creator]').fill('bob');
+  await bob.locator('[name=comment]').fill('widened');
   await bob.locator('button[value=save]').click();
   await bob.waitForURL(/done=updated/);
 
   await ann.locator('[name=comment]').fill('corrected');
   await ann.locator('button[value=save]').click();
   await ann.locator('#question:has-text("bob has changed this silence")').waitFor();
-  assert.equal((await silences('shared')).length, 1);
+  assert.equal((await silences('widened')).length, 1);
   await look(ann, 'edit');
   await ann.locator('button[value=save]').click();
   await ann.waitForURL(/done=updated/);
@@ -141,6 +154,7 @@ await test(async (t) => {
   await post(base, ['a', 'b'].map((instance) => ({ labels: { alertname: 'Down', instance } })));
 
   await doubleClicks(t);
+  await fastLink(t);
   await twoPeople(t);
   await offline(t);
 });

@@ -52,6 +52,7 @@ await test(async (t) => {
       await eventually('every node knows it', async () => (await (await get(node + links[at])).text()).includes('Acknowledged by'));
     }
     await phone.locator('button:has-text("Withdraw")').first().click();
+    if (!script && !user) await phone.locator('.confirm button.danger').click();
     await button.waitFor();
     assert.equal(await of(), count - 1);
     if (script && !user) await eventually('the browser knows the name now', async () => (await phone.locator('[name=creator]').inputValue()) === 'nina');

@@ -32,6 +32,11 @@ async function withoutJavaScript(t) {
   await taken.locator('a.name').click();
   assert.match(await phone.locator('main').innerText(), /acknowledged\s+by\s+nina/);
   await phone.locator('button:has-text("Withdraw")').click();
+
+  // Without JavaScript, the page does not know the visitor's name.
+  await phone.locator('h1:has-text("Withdraw the acknowledgement of nina?")').waitFor();
+  assert.equal((await acknowledgements()).length, 1);
+  await phone.locator('button:has-text("Withdraw")').click();
   await phone.locator(`.acts ${mine}`).waitFor();
   assert.equal((await acknowledgements()).length, 0);
   await t.close(phone);

@@ -59,6 +59,22 @@ pub struct Logins {
     pub created: Box<str>,
     /// The login of the last write.
     pub updated: Box<str>,
+    /// The name of the last writer, who may have kept the author and had no login.
+    pub updater_name: Box<str>,
+}
+
+impl Logins {
+    /// Records who makes a write.
+    pub fn sign(&mut self, login: &str, name: &str) {
+        self.updated = login.into();
+        self.updater_name = name.into();
+    }
+
+    /// The name of the last writer, or else that of the login.
+    pub fn updater(&self) -> Option<&str> {
+        let login = self.updated.split_once(':').map(|(_, name)| name);
+        Some(&*self.updater_name).filter(|name| !name.is_empty()).or(login)
+    }
 }
 
 /// The state of a silence.
@@ -167,7 +183,8 @@ impl Silence {
         let matchers = self.matcher_sets.iter().flatten();
         let matchers = matchers.map(|one| COPIES * (one.name().len() + one.value().len()));
         let annotations = self.annotations.iter().map(|(name, value)| name.len() + value.len());
-        let texts = [&self.created_by, &self.comment, &self.logins.created, &self.logins.updated];
+        let Logins { created, updated, updater_name } = &self.logins;
+        let texts = [&self.created_by, &self.comment, created, updated, updater_name];
 
         SILENCE_BYTES
             + matchers.chain(annotations).map(|bytes| PAIR_BYTES + bytes).sum::<usize>()
@@ -364,14 +381,15 @@ pub enum Edit {
 }
 
 impl Edit {
-    /// Records the login that makes this edit.
-    pub fn sign(&mut self, login: &str) {
+    /// Records who makes this edit.
+    pub fn sign(&mut self, login: &str, name: &str) {
         match self {
-            Self::Update(silence) => silence.logins.updated = login.into(),
+            Self::Update(silence) => silence.logins.sign(login, name),
             Self::Create { silence, ended } => {
-                silence.logins = Logins { created: login.into(), updated: login.into() };
+                silence.logins.created = login.into();
+                silence.logins.updated = login.into();
                 if let Some(ended) = ended {
-                    ended.logins.updated = login.into();
+                    ended.logins.sign(login, name);
                 }
             }
         }

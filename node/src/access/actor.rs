@@ -7,6 +7,9 @@ use tocsin_core::label::Lookup;
 use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::{InvalidSilence, Silence};
 
+/// The characters of a given name that are kept. Every changed silence stores that name.
+const GIVEN_NAME_MAX: usize = 100;
+
 /// An identity. Each kind has its own names, so a proxy user cannot pose as a user of `web.yml`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) enum Principal {
@@ -41,6 +44,8 @@ pub struct Actor {
     pub(crate) forwarded_for: Option<String>,
     /// The header of `--web.creator-header`, which replaces `createdBy` and grants nothing.
     pub(crate) creator: Option<String>,
+    /// The name that the visitor's browser remembers, for which nobody vouches.
+    pub(crate) given_name: String,
 }
 
 impl Actor {
@@ -60,6 +65,16 @@ impl Actor {
     /// The identity as silences store it; empty without a login.
     pub(crate) fn login(&self) -> String {
         self.name().map(|_| self.identity.to_string()).unwrap_or_default()
+    }
+
+    /// The name under which the actor's changes are shown to others; empty if none is known.
+    pub(crate) fn shown_name(&self) -> &str {
+        self.creator.as_deref().or(self.name()).unwrap_or(&self.given_name)
+    }
+
+    /// This actor with the name that a form has given.
+    pub(crate) fn calling_itself(&self, name: &str) -> Self {
+        Self { given_name: name.trim().chars().take(GIVEN_NAME_MAX).collect(), ..self.clone() }
     }
 
     /// Whether the actor may silence and acknowledge this alert.

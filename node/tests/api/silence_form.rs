@@ -324,3 +324,54 @@ async fn the_label_of_a_host_finds_its_silence() {
     }
     node.stop().await;
 }
+
+/// Stores a silence of ann, and returns it with the fields that its opened form would send.
+async fn opened_form(node: &Node) -> (Value, String) {
+    let fields = "name=rack&op=%3D&value=a1&creator=ann&do=save";
+    submit(node, "/silences/new", &format!("{fields}&length=1h&comment=first")).await;
+    let silence = active(node).await.remove(0);
+
+    let page = get(edit_path(&silence)).to(node.address).await.body;
+    let version = page.split(r#"name="version" value=""#).nth(1).unwrap().split('"').next();
+    let starts = silence["startsAt"].as_str().unwrap();
+    let fields = format!("{fields}&starts={starts}&length=2h&version={}", version.unwrap());
+    (silence, fields)
+}
+
+#[tokio::test]
+async fn of_simultaneous_edits_one_is_stored_and_the_others_are_asked() {
+    let node = Node::plain().await;
+    let (silence, fields) = opened_form(&node).await;
+
+    let edit = |comment: usize| {
+        let form = ask("POST", edit_path(&silence)).body(format!("{fields}&comment={comment}"));
+        let form = form.header("Content-Type", "application/x-www-form-urlencoded");
+        let address = node.address;
+        async move { form.to(address).await.status }
+    };
+    let statuses = futures_util::future::join_all((0..8).map(edit)).await;
+
+    let [stored] = &active(&node).await[..] else { panic!("the edits keep one silence") };
+    let winner: usize = stored["comment"].as_str().unwrap().parse().unwrap();
+    let expected = (0..8).map(|comment| if comment == winner { 303 } else { 409 });
+    assert_eq!(statuses, Vec::from_iter(expected));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_question_names_a_colleague_who_has_no_login_and_keeps_the_author() {
+    for change in ["do=extend&by=1h", "do=expire"] {
+        let node = Node::plain().await;
+        let (silence, fields) = opened_form(&node).await;
+        let path = format!("/silences/{}", id(&silence));
+        submit(&node, &path, &format!("{change}&visitor=bob")).await;
+
+        let form = ask("POST", edit_path(&silence)).body(format!("{fields}&comment=second"));
+        let form = form.header("Content-Type", "application/x-www-form-urlencoded");
+        let page = form.to(node.address).await;
+
+        assert_eq!(page.status, 409, "{page:?}");
+        assert!(page.body.contains("bob has "), "{page:?}");
+        node.stop().await;
+    }
+}

@@ -121,7 +121,7 @@ fn a_repeated_form_does_not_undo_what_came_after() {
 
     take("first", "1h");
     let shown = value_of(&node.page(&format!("/alerts/{alert}")), "shown");
-    let withdraw = [("withdraw", &*alert), ("shown", &*shown)];
+    let withdraw = [("withdraw", &*alert), ("shown", &*shown), ("creator", "ann")];
     assert_eq!(submit(node.port, "/alerts", &withdraw).status, 303);
     take("first", "1h");
     assert!(unexpired(&node).is_empty());
@@ -222,4 +222,19 @@ fn a_route_gets_everything_else_only_after_a_route_that_keeps_its_alerts() {
         let page = start_with(&config, &[], "/-/ready").page("/routes");
         assert_eq!(page.matches("everything else").count(), expected, "{first}");
     }
+}
+
+#[test]
+fn the_badge_of_alerts_without_an_environment_names_their_milder_severity() {
+    let node = start();
+    fire(
+        &node,
+        &[
+            json!({"alertname": "Down", "cluster": "a", "env": "test", "severity": "critical"}),
+            json!({"alertname": "Slow", "cluster": "a", "severity": "warning"}),
+        ],
+    );
+
+    let page = node.page("/alerts");
+    assert!(page.contains(">other: warning<"), "{page}");
 }

@@ -107,7 +107,7 @@ impl Handle {
     ) {
         let changes =
             Vec::from_iter(changes.into_iter().filter(|(_, one)| one.is_acknowledgement()));
-        let author = actor.creator.as_deref().or(actor.name()).unwrap_or_default();
+        let author = actor.shown_name();
 
         self.shared.announce(changes.iter().map(|(change, silence)| (*change, &**silence)));
         self.shared.note_owners(&changes, author).await;

@@ -47,6 +47,8 @@ pub(in crate::engine) struct SilenceBody {
     pub(in crate::engine) created_by_login: String,
     #[prost(string, tag = "1002")]
     pub(in crate::engine) updated_by_login: String,
+    #[prost(string, tag = "1003")]
+    pub(in crate::engine) updated_by_name: String,
 }
 
 /// Upstream's `silencepb.Comment`.

@@ -459,6 +459,7 @@ pub(in crate::engine) fn encode(silence: &Silence, expires_at: Timestamp) -> Mes
         comment: silence.comment.as_ref().to_owned(),
         created_by_login: silence.logins.created.as_ref().to_owned(),
         updated_by_login: silence.logins.updated.as_ref().to_owned(),
+        updated_by_name: silence.logins.updater_name.as_ref().to_owned(),
         annotations: owned(&silence.annotations),
         receiver_matcher_sets: receiver_matcher_sets.collect(),
         matcher_sets,
@@ -523,6 +524,7 @@ pub(in crate::engine) fn from_mesh(mesh: MeshSilence) -> Result<Silence, Unusabl
         logins: Logins {
             created: silence.created_by_login.into(),
             updated: silence.updated_by_login.into(),
+            updater_name: silence.updated_by_name.into(),
         },
     })
 }

@@ -122,22 +122,15 @@ impl Shared {
             }
 
             let content = format!("{} {}", labels.fingerprint(), request.by);
-            let input = SilenceInput {
-                new_id: silence_edits::derived_id(&request.token, &content),
-                ..request.input(&labels, current.as_deref())
-            };
-
-            let effect = match silence_edits::is_repeated(self, &input) {
-                true => AckEffect::Unchanged,
-                false => {
-                    request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)))
-                }
-            };
-            if effect == AckEffect::Unchanged {
-                results.accepted.extend(current.map(|silence| (effect, silence)));
+            let new_id = silence_edits::derived_id(&request.token, &content);
+            let effect =
+                request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)));
+            if effect == AckEffect::Unchanged || silence_edits::is_repeated(self, &new_id) {
+                results.accepted.extend(current.map(|silence| (AckEffect::Unchanged, silence)));
                 continue;
             }
 
+            let input = SilenceInput { new_id, ..request.input(&labels, current.as_deref()) };
             match silence_edits::store(self, writer, audit, input, now, &mut batch) {
                 Ok(edit) => {
                     let stored = self.tables.silences.get(&edit.silence().id, Timestamp::MIN);

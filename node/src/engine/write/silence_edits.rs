@@ -85,9 +85,9 @@ pub(crate) fn derived_id(token: &str, content: &str) -> Box<str> {
     uuid::Builder::from_random_bytes(hash.to_be_bytes()).into_uuid().to_string().into()
 }
 
-/// Whether an earlier request has created the input's silence.
-pub(super) fn is_repeated(shared: &Shared, input: &SilenceInput) -> bool {
-    shared.tables.silences.stored(&input.new_id).is_some()
+/// Whether an earlier request has created the silence with this derived ID.
+pub(super) fn is_repeated(shared: &Shared, new_id: &str) -> bool {
+    shared.tables.silences.stored(new_id).is_some()
 }
 
 /// See [`crate::engine::Handle::set_silence_as`].
@@ -105,7 +105,7 @@ pub(in crate::engine) async fn set(
     let mut audit = SilenceAudit::new(actor);
     let new_id = input.new_id.clone();
     let write = |writer: &mut Writer<'_>| {
-        (!is_repeated(shared, &input))
+        (!is_repeated(shared, &new_id))
             .then(|| store(shared, writer, &mut audit, input, now, &mut EditBatch::default()))
     };
     let (Some(edit), outcome) = shared.cluster.write(Durability::Silences, write).await else {
@@ -135,7 +135,7 @@ pub(in crate::engine) async fn replace(
     let mut audit = SilenceAudit::new(actor);
 
     let write = |writer: &mut Writer<'_>| {
-        if let Some(input) = inputs.iter().find(|input| is_repeated(shared, input)) {
+        if let Some(input) = inputs.iter().find(|input| is_repeated(shared, &input.new_id)) {
             return Ok((input.new_id.clone(), Vec::new(), Vec::new()));
         }
 
@@ -243,7 +243,7 @@ fn check(
 
     current.iter().try_for_each(|stored| actor.check(stored))?;
     actor.check(edit.silence())?;
-    edit.sign(&actor.login());
+    edit.sign(&actor.login(), actor.shown_name());
 
     let rules = shared.options.silence_rules();
     rules.shorten(&mut edit, now);
@@ -327,7 +327,7 @@ fn end(
     now: Timestamp,
 ) -> Option<Silence> {
     let mut ended = silence.expired(now)?;
-    ended.logins.updated = audit.actor.login().into();
+    ended.logins.sign(&audit.actor.login(), audit.actor.shown_name());
 
     audit.expired(&ended);
     writer.put(silences::draft(&ended, ended.expires_at(shared.options.data_retention), true));

@@ -23,7 +23,6 @@ use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
 use super::withdraw;
-use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
@@ -383,9 +382,8 @@ pub(super) async fn act(
             return question;
         }
 
-        let author = Some(name.to_owned()).filter(|name| !name.is_empty());
         app.engine
-            .withdraw(&Actor { creator: author, ..request.actor.clone() }, &ending)
+            .withdraw(&request.actor.calling_itself(name), &ending)
             .await
             .map(drop)
             .map_err(|error| failure(&error))

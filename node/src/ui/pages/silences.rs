@@ -515,12 +515,13 @@ async fn change(
     submission: &Submission,
     form: &Query<'_>,
 ) -> Result<&'static str, SilenceError> {
+    let actor = request.actor.calling_itself(form.last("visitor"));
     if form.last("do") != "extend" {
-        app.engine.expire_silences_as(request.actor, &submission.ids()).await?;
+        app.engine.expire_silences_as(&actor, &submission.ids()).await?;
         return Ok("expired");
     }
 
     let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_secs(3600));
-    let count = app.engine.extend_silences_as(request.actor, &submission.ids(), by).await?;
+    let count = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
     Ok(if count == 0 { "over" } else { "extended" })
 }

@@ -45,12 +45,8 @@ pub(super) fn question(
     // A button without a version, such as *Undo*, selects by itself what it may end.
     let has_changed = version > button.version?;
 
-    // A visitor without a name may be the owner, but not of two people's acknowledgements.
     let mut owners = BTreeSet::from_iter(ending.iter().map(|one| &*one.silence.created_by));
-    let is_foreign = match name {
-        "" => owners.len() > 1,
-        name => owners.iter().any(|owner| *owner != name),
-    };
+    let is_foreign = owners.iter().any(|owner| *owner != name);
     if !has_changed && (!is_foreign || !form.last("confirmed").is_empty()) {
         return None;
     }

@@ -24,10 +24,9 @@ pub(super) fn question(
         return None;
     }
 
-    // Without a login, a change is signed only if it has replaced the author.
-    let login = current.logins.updated.split_once(':').map(|(_, name)| name);
-    let author = Some(&*current.created_by).filter(|author| *author != former_author);
-    let who = author.or(login).filter(|name| !name.is_empty()).unwrap_or("Somebody");
+    // A program with a shared login names its user as the author.
+    let author = Some(&*current.created_by).filter(|name| !["", former_author].contains(name));
+    let who = author.or(current.logins.updater()).unwrap_or("Somebody");
 
     if current.state(now) == State::Expired {
         return Some(format!(
@@ -46,7 +45,8 @@ pub(super) fn question(
     ))
 }
 
-/// Whether the change was this very edit, as after a double click.
+/// Whether the edit keeps all that the change has left, as after a double click. Changed matchers
+/// need no comparison, because they expire the silence.
 fn is_stored(input: &SilenceInput, current: &Silence) -> bool {
     let annotations = current.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
 

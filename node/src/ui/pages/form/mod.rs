@@ -29,6 +29,9 @@ use fields::{field_of, read};
 use save::{input, list_as_host, new_ids, store};
 use view::show;
 
+/// How often an edit is decided anew because another write has come in between.
+const TRIES_MAX: usize = 3;
+
 /// The form with the values in its address.
 pub(crate) async fn page(
     app: &Arc<App>,
@@ -102,28 +105,34 @@ pub(crate) async fn post(
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST).await;
     };
 
-    // Every part must be as it was when the question was decided.
-    let edited = edited(app, request, id);
-    let parts = edited.iter().flat_map(Submission::parts);
-    let read_at = parts.filter(|part| Some(&*part.id) != id).chain(&current);
-    let input = SilenceInput { read_at: read_at.map(|one| one.updated_at).max(), ..input };
+    let actor = request.actor.calling_itself(sent.last("visitor"));
+    let mut tries = 1;
+    let result = loop {
+        let current = id.and_then(|id| app.engine.silence(id));
+        if let Some(current) = &current
+            && let Some(question) = conflict::question(&form, &input, current, now)
+        {
+            form.question = question;
+            form.version = conflict::version(current);
+            return show(app, request, id, form, false, StatusCode::CONFLICT).await;
+        }
 
-    let question = |current: &Silence| conflict::question(&form, &input, current, now);
-    let result = match current.as_deref().and_then(question) {
-        Some(_) => Err(SilenceError::Invalid(InvalidSilence::Changed)),
-        None => store(app, request, &scoped, form.scope, edited.as_ref(), input.clone()).await,
+        // Every part must be as it was when the question was decided.
+        let edited = edited(app, request, id);
+        let parts = edited.iter().flat_map(Submission::parts);
+        let parts = parts.filter(|part| Some(&*part.id) != id).chain(&current);
+        let input =
+            SilenceInput { read_at: parts.map(|one| one.updated_at).max(), ..input.clone() };
+
+        match store(app, (&actor, now), &scoped, form.scope, edited.as_ref(), input).await {
+            Err(SilenceError::Invalid(InvalidSilence::Changed)) if tries < TRIES_MAX => tries += 1,
+            result => break result,
+        }
     };
 
-    match (result, id.and_then(|id| app.engine.silence(id))) {
-        (Ok(set), _) => redirect(&set.id),
-        (Err(SilenceError::Invalid(InvalidSilence::Changed)), Some(changed)) => {
-            let Some(question) = question(&changed) else { return redirect(&changed.id) };
-
-            form.question = question;
-            form.version = conflict::version(&changed);
-            show(app, request, id, form, false, StatusCode::CONFLICT).await
-        }
-        (Err(error), _) => {
+    match result {
+        Ok(set) => redirect(&set.id),
+        Err(error) => {
             let status =
                 if error.is_forbidden() { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
             form.mistakes.push(match error {

@@ -8,7 +8,8 @@ use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::silence::{SilenceInput, check_sets};
 
 use super::fields::{MatcherRow, ROWS_MAX, SilenceForm, compile, further, raw, row_of};
-use crate::app::{App, HttpRequest};
+use crate::access::Actor;
+use crate::app::App;
 use crate::engine::{AlertQuery, SilenceError, SilenceSet, derived_id};
 use crate::message::HOSTS;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope};
@@ -102,16 +103,16 @@ pub(super) fn input(
 /// Stores the form's own silence and the further ones. They take the place of all `edited` parts.
 pub(super) async fn store(
     app: &App,
-    request: &HttpRequest<'_>,
+    (actor, now): (&Actor, Timestamp),
     form: &SilenceForm,
     scope: Scope,
     edited: Option<&Submission>,
     input: SilenceInput,
 ) -> Result<SilenceSet, SilenceError> {
-    let has_parts = edited.is_some_and(|edited| submission::is_part(edited.first(), request.now));
+    let has_parts = edited.is_some_and(|edited| submission::is_part(edited.first(), now));
     let old_mark = edited.and_then(|edited| edited.first().annotations.find(ANNOTATION));
     if !has_parts && form.further.is_empty() {
-        return app.engine.set_silence_as(request.actor, marked(input, old_mark)).await;
+        return app.engine.set_silence_as(actor, marked(input, old_mark)).await;
     }
 
     let mut silences = check_sets(&input.matcher_sets, app.engine.matcher_mode().names())?;
@@ -136,7 +137,7 @@ pub(super) async fn store(
     let inputs = with_ids(&silences, edited).into_iter().map(part).collect();
 
     let old = edited.map(Submission::ids).unwrap_or_default();
-    app.engine.replace_silences_as(request.actor, &old, inputs).await
+    app.engine.replace_silences_as(actor, &old, inputs).await
 }
 
 /// Each silence with the ID of the part that has its matchers, or else with an empty ID. Leaves out

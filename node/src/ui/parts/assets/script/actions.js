@@ -34,7 +34,10 @@ const startActions = () => {
     const without = saved('leaveOut');
 
     if (form.id === 'pick' && without) form.append(hiddenField('without', without));
-    if (form.creator?.matches('[data-creator]')) save('defaultCreator', form.creator.value);
+
+    // The author that an edit keeps is not the visitor.
+    const name = $('[data-creator][name=creator]', form);
+    if (name && name.value !== name.defaultValue) save('defaultCreator', name.value);
   });
 
   on('click', ({ target }) => {

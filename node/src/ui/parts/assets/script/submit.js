@@ -49,6 +49,7 @@ const showResponse = (page, url) => {
 
 const send = (form, button, url) => {
   const body = new URLSearchParams(new FormData(form, button));
+  body.set('visitor', saved('defaultCreator'));
   if (button.name === 'withdraw' || form.dataset.take === '')
     body.set('creator', saved('defaultCreator'));
 
