@@ -94,15 +94,9 @@ impl Verdict {
 
 /// Runs the start's validation, and prints the texts of errors and warnings to standard error.
 pub(crate) fn check(flags: &NodeFlags) -> Verdict {
-    let Ok(mut options) = options(flags) else {
+    let Ok(options) = options(flags) else {
         return Verdict { errors: [Code::Other].into(), ..Verdict::default() };
     };
-    if options.cluster.require_auth && may_lack_service_flags(&options) {
-        say(
-            "warning: --cluster.require-auth is not checked without the service's --storage.path\n",
-        );
-        options.cluster.require_auth = false;
-    }
 
     let report = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(tocsin_node::check(&options, Arc::new(SystemClock))),
@@ -130,13 +124,6 @@ pub(crate) fn check(flags: &NodeFlags) -> Verdict {
         say(&format!("{}: good\n", options.config_file.display()));
     }
     verdict
-}
-
-/// The installer and the playbooks of 1.0.0 check in this directory, without the service's storage
-/// path, and add the flag for the cluster's credentials only afterwards.
-fn may_lack_service_flags(options: &Options) -> bool {
-    options.storage_path.is_relative()
-        && std::env::current_dir().is_ok_and(|directory| directory.ends_with("etc/tocsin"))
 }
 
 fn warn_of_template_files(options: &Options, warnings: &mut BTreeSet<Code>) {

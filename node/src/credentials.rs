@@ -10,37 +10,10 @@ use tocsin_cluster::{Cluster, Options, Trust};
 use tocsin_service::host::{Job, Subject, cadence, files};
 use tocsin_service::mistake::{Code, Mistake, Mistakes};
 use tocsin_service::secret::{self, Line};
-use tracing::warn;
 
 use crate::config;
 
 const READ_EVERY: Duration = Duration::from_secs(1);
-
-#[derive(Clone, PartialEq)]
-struct Reading {
-    trust: Trust,
-    has_comments: bool,
-}
-
-impl Reading {
-    fn warn_of_comments(&self) {
-        if self.has_comments {
-            warn!(
-                "--cluster.secret-file has comment lines, which are skipped; remove them, because \
-                 older releases treat them as secrets"
-            );
-        }
-    }
-}
-
-/// Reads the secret or the certificates by which the nodes of the cluster trust each other.
-/// # Errors
-/// Why a file cannot be used.
-pub(crate) fn trust(flags: &Options) -> Result<Trust, Mistakes> {
-    let reading = read(flags)?;
-    reading.warn_of_comments();
-    Ok(reading.trust)
-}
 
 /// Passes the content of the files to the cluster until the task is aborted.
 pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
@@ -59,16 +32,11 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
         let flags = flags.clone();
         let cluster = Arc::clone(&cluster);
         let step = move || {
-            let current = read(&flags);
-            match (&previous, &current) {
-                // Two equal readings rule out a half-written file, or a certificate without its
-                // key.
-                (Some(previous), _) if *previous == current => {
-                    let trust = current.clone().map(|reading| reading.trust);
-                    cluster.update_trust(trust.map_err(|mistakes| headlines(&mistakes)));
-                }
-                (Some(_), Ok(changed)) => changed.warn_of_comments(),
-                _ => {}
+            let current = trust(&flags);
+
+            // Two equal readings rule out a half-written file, or a certificate without its key.
+            if previous.as_ref() == Some(&current) {
+                cluster.update_trust(current.clone().map_err(|mistakes| headlines(&mistakes)));
             }
             current
         };
@@ -83,22 +51,23 @@ pub(crate) fn headlines(mistakes: &Mistakes) -> String {
     Vec::from_iter(mistakes.iter().map(Mistake::headline)).join("; ")
 }
 
-fn read(flags: &Options) -> Result<Reading, Mistakes> {
-    let trust = match (&flags.secret_file, &flags.tls_config) {
+/// Reads the secret or the certificates by which the nodes of the cluster trust each other.
+/// # Errors
+/// Why a file cannot be used.
+pub(crate) fn trust(flags: &Options) -> Result<Trust, Mistakes> {
+    match (&flags.secret_file, &flags.tls_config) {
         (Some(_), Some(_)) => {
             let text = "--cluster.secret-file and --cluster.tls-config cannot be used together; \
                 remove one of them";
-            return Err(Mistake::of_file("", text).into());
+            Err(Mistake::of_file("", text).into())
         }
-        (Some(path), None) => return read_secrets(path),
-        (None, Some(path)) => Trust::Certificates(Box::new(config::cluster_tls(path)?)),
-        (None, None) => Trust::Anyone,
-    };
-
-    Ok(Reading { trust, has_comments: false })
+        (Some(path), None) => read_secrets(path),
+        (None, Some(path)) => Ok(Trust::Certificates(Box::new(config::cluster_tls(path)?))),
+        (None, None) => Ok(Trust::Anyone),
+    }
 }
 
-fn read_secrets(path: &Path) -> Result<Reading, Mistakes> {
+fn read_secrets(path: &Path) -> Result<Trust, Mistakes> {
     let mistake = |text: String| Mistake::of_file("--cluster.secret-file", text);
     let shown = secret::shown_path(path);
     let text = secret::read_file(path).map_err(|error| {
@@ -118,5 +87,5 @@ fn read_secrets(path: &Path) -> Result<Reading, Mistakes> {
         let text = format!("{shown} has only comments; a secret must not begin with #");
         return Err(mistake(text).into());
     }
-    Ok(Reading { trust: Trust::Secrets(secrets), has_comments })
+    Ok(Trust::Secrets(secrets))
 }

@@ -1,5 +1,4 @@
-//! A node's default paths in the container image, which replaces both Alertmanager's image and the
-//! image of release 1.1.0.
+//! A node's default paths in the container image, which takes both Alertmanager's paths and ours.
 //!
 //! `backup` and `restore` use the same paths.
 

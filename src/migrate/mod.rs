@@ -181,10 +181,6 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
         outcome.failed = true;
         return outcome;
     }
-    // The playbooks of release 1.0.0 read this line.
-    if let (Some(unit), Some(state)) = (found.unit, &found.state) {
-        say(&format!("Alertmanager is {unit}, and stores in {}", state.display()));
-    }
     if let Some(why) = &found.unknown_flags {
         let unit = found.unit.unwrap_or_default();
         say(&format!(

@@ -89,8 +89,8 @@ fn warn(text: &str) {
     crate::say(&format!("      warning: {text}\n"));
 }
 
-/// A warning for the run's last lines, with a code for scripts. The script of release 1.1.0
-/// collects no warnings.
+/// A warning for the run's last lines, with a code for scripts. It is printed at once if no script
+/// collects the warnings.
 fn warn_at_end(code: &str, text: &str) {
     let append = |path| std::fs::File::options().append(true).open(path).ok();
     let file = std::env::var_os(WARNINGS_VARIABLE).and_then(append);

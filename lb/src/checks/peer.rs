@@ -18,7 +18,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// In bytes: a status holds the whole configuration.
 const STATUS_MAX: usize = 4 << 20;
 
-/// Asks one server for its status until the task is dropped, unless its checks tell the same: Alertmanagers and older nodes do not.
+/// Asks one server for its status until the task is dropped, unless its checks tell the same: Alertmanagers do not.
 pub(crate) async fn watch(lb: Arc<Balancer>, server: Arc<Server>) {
     let mut interval = tokio::time::interval(STATUS_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -12,8 +12,7 @@ use crate::sockets::{Owner, listen};
 /// Set by a balancer for the process that takes over. Lines: its process ID; `ready FD`; `state FD`;
 /// `FD`, frontend and bind, separated by tabs, with an empty frontend for the stats listener.
 pub(crate) const VARIABLE: &str = "TOCSIN_LB_INHERIT";
-/// Set to its process ID by a balancer that reads a reason from the `ready` pipe. Earlier releases
-/// take any byte there for [`READY`].
+/// Set to its process ID by a balancer, because release 1.5.0 reports no reason without it.
 pub(crate) const WANTS_REASON: &str = "TOCSIN_LB_WANTS_REASON";
 /// The first byte in the `ready` pipe. After any other byte follows the reason of a failure.
 pub(crate) const READY: u8 = b'1';
@@ -106,8 +105,7 @@ impl Inherited {
 
     /// Returns a function that tells the previous balancer why this process does not take over.
     pub(crate) fn failure_reporter(&self) -> impl FnOnce(&str) + use<> {
-        let is_wanted = std::env::var(WANTS_REASON) == Ok(parent_id().to_string());
-        let pipe = self.ready.as_ref().filter(|_| is_wanted).and_then(|pipe| pipe.try_clone().ok());
+        let pipe = self.ready.as_ref().and_then(|pipe| pipe.try_clone().ok());
 
         |reason| {
             // After a successful handover, nobody reads the pipe.

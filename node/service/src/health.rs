@@ -35,7 +35,7 @@ pub struct Report {
     pub members: Vec<Member>,
     /// `None` if no node has reported it.
     pub flow: Option<Flow>,
-    /// `None` if no node of release 1.4.0 or later has reported it.
+    /// `None` if no node has reported it.
     pub delivery: Option<DeliveryCounts>,
     /// Set if a balancer reports.
     pub balancer: Option<Balancer>,
@@ -125,7 +125,7 @@ pub struct Member {
     pub config_hash: Option<String>,
     /// The node's clock minus the cluster's.
     pub clock_offset_ms: i64,
-    /// `None` for an older release, and for a node that is not live.
+    /// `None` for a node that is not live or has sent no report.
     pub process: Option<Process>,
 }
 

@@ -52,20 +52,12 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
     json_response(StatusCode::OK, format!("{answer}\n").into_bytes())
 }
 
-/// Compares the nodes whose files are good. Older releases send no digest.
+/// Compares the nodes whose files are good.
 fn compare_secrets(nodes: &[(String, NodeReload)]) -> &'static str {
-    let [secrets, file_names] = [0, 1].map(|index| {
-        BTreeSet::from_iter(nodes.iter().filter_map(|(_, node)| match node {
-            NodeReload::Good(_, _, digests) => Some(digests[index]),
-            _ => None,
-        }))
-    });
+    let digests = BTreeSet::from_iter(nodes.iter().filter_map(|(_, node)| match node {
+        NodeReload::Good(_, _, digests) => Some(digests),
+        _ => None,
+    }));
 
-    if [&secrets, &file_names].iter().any(|digests| digests.iter().flatten().count() > 1) {
-        "different"
-    } else if secrets.contains(&None) {
-        "unknown"
-    } else {
-        "same"
-    }
+    if digests.len() > 1 { "different" } else { "same" }
 }

@@ -53,9 +53,6 @@ impl Config {
 
     /// The warning about an integration whose rehearsal has failed.
     pub(crate) fn objection(&self, place: &Mistake, cause: &str) -> Warning {
-        // The installer and the playbooks of 1.0.0 refuse a configuration for this phrase.
-        let cause = cause.replace("cannot be read: ", "is unreadable: ");
-
         let place = place.clone().with_code(Code::ReceiverUnusable);
         self.warning(
             &place,

@@ -1,4 +1,4 @@
-//! What a node says about the delivery of alerts. Alertmanager and nodes before 1.4.0 say nothing.
+//! What a node says about the delivery of alerts. Alertmanager says nothing.
 
 use std::collections::HashMap;
 

@@ -1,6 +1,6 @@
 //! `amtool alert explain`: who has been notified of an alert, its routes, and what holds it back.
 //!
-//! A node states the delivery itself. For Alertmanager and older nodes, the command derives what it
+//! A node states the delivery itself. For Alertmanager, the command derives what it
 //! can from the configuration.
 
 use std::collections::HashMap;

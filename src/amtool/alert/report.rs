@@ -26,8 +26,7 @@ struct Row {
     notifications: u64,
     taken: u64,
     receivers: Vec<String>,
-    /// Older nodes send none of the following fields.
-    messages: Option<u64>,
+    messages: u64,
     median_acknowledge_seconds: Option<u64>,
     median_resolve_seconds: Option<u64>,
 }
@@ -60,8 +59,9 @@ pub(in crate::amtool) async fn run(
         "To Resolve (median)",
         "Receivers",
     ]);
-    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-    let time = |seconds: Option<u64>| or_dash(seconds.map(Duration::from_secs).map(span));
+    let time = |seconds: Option<u64>| {
+        seconds.map_or_else(|| "-".to_owned(), |seconds| span(Duration::from_secs(seconds)))
+    };
 
     for row in client.parse::<Vec<Row>>(PATH, &body)? {
         let cells = [
@@ -71,7 +71,7 @@ pub(in crate::amtool) async fn run(
             span(Duration::from_secs(row.firing_seconds)),
             row.notifications.to_string(),
             row.taken.to_string(),
-            or_dash(row.messages.map(|count| count.to_string())),
+            row.messages.to_string(),
             time(row.median_acknowledge_seconds),
             time(row.median_resolve_seconds),
             row.receivers.join(", "),

@@ -65,7 +65,7 @@ fn table(members: Vec<Member>, context: &Context<'_>) -> Table {
         let expires = expires_at.map_or("-".to_owned(), |at| context.date(&at));
         let state = match state.as_str() {
             "invalid" => "invalid, previous ones kept: see the node's log".to_owned(),
-            "unknown" => "unknown: not connected, or an older release".to_owned(),
+            "unknown" => "unknown: not connected".to_owned(),
             _ => state,
         };
         table.row(

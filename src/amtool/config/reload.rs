@@ -16,8 +16,7 @@ struct Reload {
     reloaded: bool,
     nodes: Vec<Node>,
     unreached: usize,
-    /// Older nodes do not compare secrets.
-    secrets: Option<String>,
+    secrets: String,
     #[serde(default, rename = "failedTeams")]
     failed_teams: Vec<String>,
     #[serde(default)]
@@ -56,13 +55,11 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
             "Warning: the nodes have different configurations. Copy the files to all of them.",
         );
     }
-    match secrets.as_deref() {
-        Some("different") => context.console.tell(
+    if secrets == "different" {
+        context.console.tell(
             "Warning: the secrets in the nodes' configurations differ (passwords, tokens, \
              webhook URLs or the names of their files). Copy the files to all nodes.",
-        ),
-        Some("same") => {}
-        _ => context.console.note("Note: secrets were not compared: a node runs an older release."),
+        );
     }
     if unreached != 0 {
         context.console.tell(&format!(
@@ -91,7 +88,7 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
 fn lines(node: &Node) -> String {
     let result = match &*node.result {
         "good" => "its files are valid",
-        "silent" => "no response in time; if the node runs an older release, reload it separately",
+        "silent" => "no response in time",
         "down" => {
             "down; the node will load its files when it starts; if it is running but \
              unreachable, reload it separately"

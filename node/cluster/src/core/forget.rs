@@ -11,7 +11,6 @@ use crate::base::mono;
 use crate::members::view::MemberState;
 use crate::wire::message::{Forget, ForgetResponse, Message};
 
-/// Older releases never respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// An address counts as configured for this long after a name last resolved to it.
 const RESOLVED_WITHIN: Duration = Duration::from_secs(60);
@@ -23,7 +22,7 @@ pub enum ForgetResult {
     Forgotten,
     /// The node has forgotten the member, but its `--cluster.peer` still lists the address.
     Configured,
-    /// The node is down, runs an older release, or has just heard the member again.
+    /// The node is down, or has just heard the member again.
     Unconfirmed,
 }
 

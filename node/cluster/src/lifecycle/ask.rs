@@ -157,7 +157,7 @@ impl Core {
         self.net.send_to_all(&Message::Release(message::WireRelease {
             kind: ended.kind,
             key: ended.key,
-            failed: matches!(ended.how, Release::Failed | Release::Overdue),
+            failed: ended.how == Release::Failed,
             overdue: ended.how == Release::Overdue,
             sent: ended.how == Release::Ok,
             record,

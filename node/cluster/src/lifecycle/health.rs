@@ -42,7 +42,7 @@ impl Cluster {
     pub fn publish_report(&self, report: Bytes) {
         let previous = std::mem::replace(&mut *lock(&self.core.net.report), report);
 
-        // The first report is sent at once: without it, this node looks like an older release.
+        // The first report is sent at once: without it, the health of this node is unknown.
         if previous.is_empty() {
             self.core.status_changed.send_modify(|count| *count += 1);
         }

@@ -53,7 +53,7 @@ fn update_status(core: &Core, healthy: bool, saw_fewer: bool) -> bool {
     core.set_status(|status| {
         status.disk_failed = !healthy;
         status.ready_members = ready_members;
-        status.has_cut_link = Some(has_cut_link && status.ready);
+        status.has_cut_link = has_cut_link && status.ready;
         // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes
         // without a connection to its origin.
         status.ingest_gap = view.ingest_gap(core.now_ms()).unwrap_or(status.ingest_gap);

@@ -25,7 +25,7 @@ pub struct Credentials {
     pub error: Option<String>,
     /// The certificates that this node uses, and their authorities.
     pub expiries: Vec<Expiry>,
-    /// All members by name; `None` for a member that is not live or runs an older release.
+    /// All members by name; `None` for a member that is not live.
     pub members: Vec<(String, Option<MemberCredentials>)>,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Status {
     pub(crate) ready: bool,
     pub(crate) leaving: bool,
     pub(crate) credentials: Option<CredentialDigests>,
-    /// How often the node has loaded credentials. Older releases say 0.
+    /// How often the node has loaded credentials.
     pub(crate) credential_loads: u64,
     pub(crate) config: Option<ConfigHash>,
     pub(crate) disk_failed: bool,
@@ -41,10 +41,10 @@ pub(crate) struct Status {
     pub(crate) stuck_loop: Option<String>,
     pub(crate) ingest_gap: IngestGap,
     pub(crate) clock_offset_ms: i64,
-    /// How many live, ready members the node sees. Older releases say 0.
+    /// How many live, ready members the node sees.
     pub(crate) ready_members: u64,
-    /// See [`Member::has_cut_link`]. `None` from older releases, which do not rank by it.
-    pub(crate) has_cut_link: Option<bool>,
+    /// See [`Member::has_cut_link`].
+    pub(crate) has_cut_link: bool,
     pub(crate) requires_logins: bool,
     /// The node and all of its live peers require logins.
     pub(crate) is_closed: bool,
@@ -83,7 +83,7 @@ pub(crate) struct Peer {
     pub(crate) last_ping: Option<Duration>,
     /// When this node sent the last Ping that the peer has answered.
     pub(crate) confirmed_ping: Option<Duration>,
-    /// Its latest health report. Older releases send none.
+    /// Its latest health report.
     pub(crate) report: Option<Bytes>,
     /// When it last opened its control connection.
     connected_at: Option<Duration>,
@@ -402,16 +402,10 @@ impl Members {
         median.map(|median| -median)
     }
 
-    /// Whether a ready peer sees more than `ready_members`. Always false beside an older release,
-    /// which would wait for this node while this node waits for the older release.
+    /// Whether a ready peer sees more than `ready_members`.
     pub(crate) fn has_better_connected_peer(&self, ready_members: u64) -> bool {
-        let ready = || {
-            let live = self.peers.values().filter(|peer| peer.state == MemberState::Live);
-            live.map(|peer| &peer.status).filter(|status| status.ready)
-        };
-
-        ready().all(|status| status.has_cut_link.is_some())
-            && ready().any(|status| status.ready_members > ready_members)
+        let mut live = self.peers.values().filter(|peer| peer.state == MemberState::Live);
+        live.any(|peer| peer.status.ready && peer.status.ready_members > ready_members)
     }
 
     /// A configured name that has never resolved.
@@ -509,7 +503,7 @@ impl Member {
         self.ready = status.ready && status.stuck_loop.is_none();
         self.stuck_loop.clone_from(&status.stuck_loop);
         self.leaving = status.leaving;
-        self.has_cut_link = status.has_cut_link == Some(true);
+        self.has_cut_link = status.has_cut_link;
         self.config = status.config;
         self.disk_ok = !status.disk_failed;
         self.clock_offset_ms = status.clock_offset_ms;

@@ -151,8 +151,7 @@ async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Opt
     core.counts.streams_accepted.inc();
     reader.max = FRAME_MAX;
     let data = hello.data;
-    let writer = stream::FrameWriter::new(write, hello.frame_max);
-    let opened = stream::Opened { reader, writer, peer, status: hello.status };
+    let opened = stream::Opened { reader, writer: write, peer, status: hello.status };
     Ok(Some(Session { opened, data }))
 }
 

@@ -198,7 +198,7 @@ fn released(core: &Core, release: WireRelease, peer: &member::PeerInfo) {
     let how = match release {
         WireRelease { overdue: true, .. } => Release::Overdue,
         WireRelease { failed: true, .. } => Release::Failed,
-        WireRelease { sent: true, .. } | WireRelease { record: Some(_), .. } => Release::Ok,
+        WireRelease { sent: true, .. } => Release::Ok,
         _ => Release::Abandoned,
     };
 

@@ -293,7 +293,6 @@ async fn handshake(
         version: welcome.version,
     };
     core.counts.streams_dialled.inc();
-    let writer = stream::FrameWriter::new(writer, welcome.frame_max);
     Ok(Opened { reader, writer, peer, status: welcome.status })
 }
 

@@ -15,7 +15,7 @@ use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::addresses::Expected;
 use crate::members::member;
-use crate::wire::frame::{self, FRAME_MAX, FrameReader, SMALL_FRAME_MAX};
+use crate::wire::frame::{self, FRAME_MAX, FrameReader};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Welcome, WireStatus};
 use crate::wire::network::Io;
 
@@ -24,24 +24,10 @@ const WRITE_BYTES: usize = 256 * 1024;
 
 pub(crate) type Reader = FrameReader<ReadHalf<Io>>;
 
-/// The half of a connection that is written to.
-pub(crate) struct FrameWriter {
-    io: WriteHalf<Io>,
-    frame_max: usize,
-}
-
-impl FrameWriter {
-    /// `frame_max` is that of the peer's first message.
-    pub(crate) fn new(io: WriteHalf<Io>, frame_max: u64) -> Self {
-        let frame_max = usize::try_from(frame_max).unwrap_or(FRAME_MAX).max(SMALL_FRAME_MAX);
-        Self { io, frame_max }
-    }
-}
-
 /// A connection whose handshake is done.
 pub(crate) struct Opened {
     pub(crate) reader: Reader,
-    pub(crate) writer: FrameWriter,
+    pub(crate) writer: WriteHalf<Io>,
     pub(crate) peer: member::PeerInfo,
     pub(crate) status: Option<WireStatus>,
 }
@@ -112,16 +98,16 @@ pub(crate) fn closed<T>(_: T) -> io::Error {
 /// Writes what comes through the channel until it is closed or the connection is gone.
 pub(crate) async fn write_all(
     core: Arc<Core>,
-    FrameWriter { mut io, frame_max }: FrameWriter,
+    mut io: WriteHalf<Io>,
     mut messages: mpsc::Receiver<Message>,
 ) {
     let mut buffer = BytesMut::new();
     while let Some(message) = messages.recv().await {
-        put(&core, &message, frame_max, &mut buffer);
+        put(&core, &message, &mut buffer);
         while buffer.len() < WRITE_BYTES
             && let Ok(message) = messages.try_recv()
         {
-            put(&core, &message, frame_max, &mut buffer);
+            put(&core, &message, &mut buffer);
         }
         if io.write_all(&buffer).await.is_err() || io.flush().await.is_err() {
             core.counts.write_errors.inc();
@@ -133,9 +119,9 @@ pub(crate) async fn write_all(
     let _ = io.shutdown().await;
 }
 
-fn put(core: &Core, message: &Message, frame_max: usize, buffer: &mut BytesMut) {
+fn put(core: &Core, message: &Message, buffer: &mut BytesMut) {
     let (kind, payload) = message.encode();
-    if frame_max < payload.len() {
+    if payload.len() > FRAME_MAX {
         if core.net.may_log("frame") {
             error!(
                 bytes = payload.len(),

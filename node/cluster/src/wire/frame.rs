@@ -9,8 +9,8 @@ use zstd::bulk::{Compressor, Decompressor};
 
 /// Size limit of a payload. The record of a notification has up to 16 bytes for each of its alerts.
 pub(crate) const FRAME_MAX: usize = 64 * 1024 * 1024;
-/// That of a payload which is packed, and of older peers, which do not tell theirs.
-pub(crate) const SMALL_FRAME_MAX: usize = 4 * 1024 * 1024;
+/// Size limit of a payload that is packed.
+const PACK_MAX: usize = 4 * 1024 * 1024;
 /// The limit before the handshake is done.
 pub(crate) const HELLO_MAX: usize = 16 * 1024;
 const HEAD: usize = 5;
@@ -80,7 +80,7 @@ impl Frame {
         let (length, packed) =
             self.payload.split_first_chunk::<PACKED_HEAD>().ok_or_else(invalid)?;
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-        if max.min(SMALL_FRAME_MAX) < length {
+        if max.min(PACK_MAX) < length {
             return Err(invalid());
         }
         let payload = UNPACKER.with_borrow_mut(|zstd| zstd.decompress(packed, length))?;
@@ -97,7 +97,7 @@ pub(crate) fn put_packed(kind: u8, payload: &[u8], out: &mut BytesMut) {
 }
 
 fn pack(payload: &[u8]) -> Option<Vec<u8>> {
-    if !(PACK_MIN..=SMALL_FRAME_MAX).contains(&payload.len()) {
+    if !(PACK_MIN..=PACK_MAX).contains(&payload.len()) {
         return None;
     }
     let mut packed = u32::try_from(payload.len()).ok()?.to_be_bytes().to_vec();

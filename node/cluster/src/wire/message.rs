@@ -41,6 +41,7 @@ pub(crate) struct WireStatus {
     ready_members: u64,
     #[prost(string, optional, tag = "12")]
     stuck_loop: Option<String>,
+    /// Always set: release 1.5.0 ranks by it only if every peer sets it.
     #[prost(bool, optional, tag = "13")]
     has_cut_link: Option<bool>,
     #[prost(bool, tag = "14")]
@@ -76,7 +77,7 @@ pub(crate) struct Hello {
     pub(crate) wall_ms: i64,
     #[prost(message, optional, tag = "10")]
     pub(crate) status: Option<WireStatus>,
-    /// The longest payload that the sender reads.
+    /// The longest payload that the sender reads. Without it, release 1.5.0 sends at most 4 MiB.
     #[prost(uint64, tag = "11")]
     pub(crate) frame_max: u64,
     /// The member that the sender knows at the dialled address; empty if any node may answer.
@@ -294,10 +295,9 @@ pub(crate) struct WireRelease {
     /// An encoded batch with the record that logs a success.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub(crate) record: Option<Bytes>,
-    /// The request runs on. `failed` is set too, which gives older releases their turn.
+    /// The request runs on.
     #[prost(bool, tag = "5")]
     pub(crate) overdue: bool,
-    /// Older releases report a success only by `record`.
     #[prost(bool, tag = "6")]
     pub(crate) sent: bool,
 }
@@ -428,7 +428,6 @@ impl From<&Status> for WireStatus {
     fn from(status: &Status) -> Self {
         Self {
             version: status.version,
-            // Older releases know no `stuck_loop`.
             ready: status.ready && status.stuck_loop.is_none(),
             stuck_loop: status.stuck_loop.clone(),
             leaving: status.leaving,
@@ -441,7 +440,7 @@ impl From<&Status> for WireStatus {
             hold_start_ms: status.ingest_gap.over_ms,
             clock_offset_ms: status.clock_offset_ms,
             ready_members: status.ready_members,
-            has_cut_link: status.has_cut_link,
+            has_cut_link: Some(status.has_cut_link),
             requires_logins: status.requires_logins,
             is_closed: status.is_closed,
             hold_first_start_ms: status.ingest_gap.first_start_ms,
@@ -468,7 +467,7 @@ impl From<WireStatus> for Status {
             },
             clock_offset_ms: wire.clock_offset_ms,
             ready_members: wire.ready_members,
-            has_cut_link: wire.has_cut_link,
+            has_cut_link: wire.has_cut_link.unwrap_or_default(),
             requires_logins: wire.requires_logins,
             is_closed: wire.is_closed,
         }

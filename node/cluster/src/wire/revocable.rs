@@ -12,9 +12,6 @@ use tokio_util::sync::CancellationToken;
 /// Time for the dialling node to replace the connection. Without any connection, a slow handshake
 /// would make the peer unreachable, and both nodes would notify.
 const GRACE: Duration = Duration::from_secs(8);
-/// Older releases replace nothing. Their streams end at random times within this further span, so
-/// that a node rarely lacks all peers at once.
-const SPREAD: Duration = Duration::from_secs(2);
 
 pub(super) struct Revocable<S> {
     stream: S,
@@ -26,7 +23,7 @@ impl<S> Revocable<S> {
     pub(super) fn new(stream: S, replaced: CancellationToken) -> Self {
         let revoked = async move {
             replaced.cancelled().await;
-            tokio::time::sleep(GRACE + SPREAD.mul_f64(tocsin_service::host::random_unit())).await;
+            tokio::time::sleep(GRACE).await;
         };
         Self { stream, revoked: Some(Box::pin(revoked)) }
     }

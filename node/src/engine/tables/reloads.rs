@@ -17,13 +17,13 @@ pub(in crate::engine) struct ReloadBody {
     /// Of an answer without mistakes: the hash of the configuration in these files.
     #[prost(fixed64, tag = "3")]
     pub(in crate::engine) config_hash: u64,
-    /// Of an answer without mistakes: the warnings. Older nodes ignore the field.
+    /// Of an answer without mistakes: the warnings.
     #[prost(string, repeated, tag = "4")]
     pub(in crate::engine) warnings: Vec<String>,
-    /// Of an answer without mistakes: the digest of the secrets. Older nodes send none.
+    /// Of an answer without mistakes: the digest of the secrets.
     #[prost(fixed64, optional, tag = "5")]
     pub(in crate::engine) secrets_digest: Option<u64>,
-    /// Of an answer without mistakes: the digest of the names of files. Older nodes send none.
+    /// Of an answer without mistakes: the digest of the names of files.
     #[prost(fixed64, optional, tag = "6")]
     pub(in crate::engine) file_names_digest: Option<u64>,
     /// In a response: the teams whose files are broken. In a request: those to leave as they are.
@@ -39,10 +39,10 @@ pub(in crate::engine) struct ReloadBody {
 pub enum NodeReload {
     /// Its files are good; the hash of their configuration, the warnings, and the digests of their
     /// secrets and of the names of secret files, which must not be shown.
-    Good(u64, Vec<String>, [Option<u64>; 2]),
+    Good(u64, Vec<String>, [u64; 2]),
     /// What is wrong with them.
     Refused(Vec<String>),
-    /// It is live and has not answered in time, as older versions never do.
+    /// It is live and has not answered in time.
     Silent,
     /// It is not live and was not asked.
     Down,
@@ -93,7 +93,8 @@ impl ReloadTable {
             mistakes, config_hash, warnings, secrets_digest, file_names_digest, ..
         } = self.get(&format!("answer/{request}/{node}"))?;
         Some(if mistakes.is_empty() {
-            NodeReload::Good(config_hash, warnings, [secrets_digest, file_names_digest])
+            let digests = [secrets_digest, file_names_digest].map(Option::unwrap_or_default);
+            NodeReload::Good(config_hash, warnings, digests)
         } else {
             NodeReload::Refused(mistakes)
         })

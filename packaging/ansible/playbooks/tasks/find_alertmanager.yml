@@ -1,13 +1,10 @@
 ---
-# Release 1.0.0 has no --describe, and names both in a sentence of its check, even if that fails.
 - name: Detect the Alertmanager installation
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', tocsin_describe, 'sh'] + tocsin_migrate_command }}"
-  vars:
-    tocsin_describe: >-
-      "$@" --describe --check || "$@" --check
-      | sed -n 's/^Alertmanager is \(.*\), and stores in /unit=\1\nstate=/p'
+    argv: "{{ tocsin_migrate_command + ['--describe', '--check'] }}"
   register: tocsin_description
+  # The assertion below says what to do.
+  failed_when: false
   changed_when: false
   check_mode: false
 

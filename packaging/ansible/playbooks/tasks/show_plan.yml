@@ -23,5 +23,5 @@
       | default('The routes could not be compared: ' ~ tocsin_reasons | unique | join('; ')) }}
   vars:
     tocsin_reasons: >-
-      {{ tocsin_node_plans | map(attribute='routes_problem', default='the package is missing or too old') | list }}
+      {{ tocsin_node_plans | map(attribute='routes_problem', default='the package is missing') | list }}
   run_once: true

@@ -7,7 +7,7 @@ from typing import Dict
 
 from . import balancer, unit
 from .host import INSTALLED, STAGE, Json, output, warn
-from .package import is_recent, unpacked_path
+from .package import unpacked_path
 
 # While a check runs, the previous result has the prefix `* `, and so does not count.
 PASSED = ("L4OK", "L6OK", "L7OK")
@@ -21,7 +21,7 @@ def running_config() -> Json:
 
     program = unpacked_path() if STAGE.exists() and unpacked_path().exists() else INSTALLED
     command = [program, "setup", "inspect", "lb", unit.flags_file("lb")]
-    config = json.loads(output(command))["lb"] if is_recent(program) else None
+    config = json.loads(output(command))["lb"]
     if not config:
         warn("cannot read lb.yml, so the run does not wait for this balancer's health checks")
     return config or {}

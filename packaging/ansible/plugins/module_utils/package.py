@@ -20,13 +20,7 @@ def program_of(package: Path) -> Path:
     if program == INSTALLED and unpacked_path().exists():
         unpacked_path().unlink()
 
-    if not is_recent(program):
-        raise Failure("tocsin_package is older than this collection; use both from one release")
     return program
-
-
-def is_recent(program: Path) -> bool:
-    return run([program, "setup", "inspect", "--help"]).returncode == 0
 
 
 def is_installed(package: Path) -> bool:

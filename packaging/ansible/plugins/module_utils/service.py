@@ -106,7 +106,7 @@ class Service:
         # The other lines of standard output have the values of flags.
         results = [line for line in done.stdout.splitlines() if RESULT.match(line)]
         stderr = done.stderr and without_flag_values(done.stderr, self.future_settings())
-        return SetupRun(done.returncode, results, without_excerpts(stderr))
+        return SetupRun(done.returncode, results, stderr)
 
 
 class SetupRun:
@@ -146,11 +146,6 @@ def flag_value(settings: Json, name: str) -> str:
     """The last value of a flag; empty without the flag."""
     values = [flag.partition("=")[2] for flag in settings["flags"] if flag.startswith(f"--{name}=")]
     return str(values[-1]) if values else ""
-
-
-def without_excerpts(text: str) -> str:
-    """Drops the lines of a file that releases before 1.2.0 print below a mistake."""
-    return re.sub(r"(?m)^ *\d* \|.*\n?", "", text)
 
 
 def without_flag_values(text: str, settings: Json) -> str:

@@ -17,7 +17,6 @@ from ..module_utils.service import (
     Service,
     SetupRun,
     flag_value,
-    without_excerpts,
     without_variable_values,
 )
 
@@ -77,7 +76,7 @@ def keeps_firewall_restricted(service: Service) -> bool:
 
 
 def refuse_unguarded_rules(setup: SetupRun) -> None:
-    """The present ports are unknown with release 1.1.0, and with an invalid lb.yml."""
+    """The present ports are unknown if lb.yml is invalid."""
     for port, source in setup.firewall_rules():
         if source == "any":
             raise Failure(
@@ -236,7 +235,7 @@ def routes_diff(service: Service, future: Json, wrapper: List[object], address: 
         reason = without_variable_values(str(failure), service.present_settings(), future)
         return {"routes_problem": reason}
 
-    text = done.stdout + without_excerpts(done.stderr)
+    text = done.stdout + done.stderr
     text = without_variable_values(text, service.present_settings(), future)
     return {"routes": text.splitlines()}
 

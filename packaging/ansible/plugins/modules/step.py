@@ -4,8 +4,7 @@ from pathlib import Path
 from typing import Optional, Sequence
 
 from ..module_utils import tree
-from ..module_utils.host import CONFIG, INSTALLED, Json, serve
-from ..module_utils.package import is_recent
+from ..module_utils.host import CONFIG, Json, serve
 from ..module_utils.service import SERVICE, Service
 
 # The playbook migrate disables the old services itself.
@@ -41,9 +40,7 @@ def write_flags(service: Service) -> bool:
 
 
 def merge_flags(service: Service, expected: Sequence[str] = ()) -> bool:
-    """Release 1.0.0 cannot merge flags, so such a host is upgraded."""
-    upgrade = [] if is_recent(INSTALLED) else [f"--package={service.package}"]
-    setup = service.set_up(["--no-start", *upgrade])
+    setup = service.set_up(["--no-start"])
     setup.report(expected=expected)
     return setup.has("changed")
 

@@ -131,7 +131,7 @@ fn the_check_sees_the_new_secret() {
 }
 
 /// Writes a `tls.yml` whose certificate is not of its CA.
-pub(super) fn put_foreign_certificate(host: &Host) {
+fn put_foreign_certificate(host: &Host) {
     for name in ["node", "other"] {
         let made = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
         host.put(&format!("etc/tocsin/{name}.crt"), &made.cert.pem());
@@ -342,7 +342,7 @@ fn a_zone_with_its_own_sources_is_named() {
 }
 
 #[test]
-fn a_flags_file_of_the_first_release_is_accepted() {
+fn ignored_lines_are_kept_and_a_list_of_peers_is_split() {
     let host = Host::debian();
     host.put(FLAGS_FILE, "export https_proxy=hunter2\nARGS=--cluster.peer=127.0.0.2:1,127.0.0.3\n");
 

@@ -2,7 +2,7 @@
 //! It is killed at every command that it calls, after which the next run must end as if nothing had happened.
 
 mod decisions;
-mod first_release;
+mod program;
 mod roles;
 mod site;
 
