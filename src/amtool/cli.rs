@@ -1,10 +1,8 @@
-//! The commands and flags, with upstream's names and defaults. `walk` reads the words as upstream does and
-//! hands them over in the one form that is left to read here.
+//! The commands and flags, with upstream's names and defaults.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use tocsin_go::duration::parse_go_duration;
 
@@ -18,7 +16,6 @@ pub(super) const COMPATIBLE: &str = "0.35.1";
     name = "amtool",
     disable_help_subcommand = true,
     disable_help_flag = true,
-    args_override_self = true,
     about = "View and modify the current Alertmanager state",
     help_template = "usage: amtool [<flags>] <command> [<args> ...]\n\n{about-with-newline}\n{all-args}{after-help}",
     after_help = "\
@@ -672,37 +669,6 @@ pub(super) fn existing_file(text: &str) -> Result<PathBuf, String> {
         Err(error) => Err(format!("path '{text}': {}", reason(&error))),
         Ok(_) => Ok(path.to_owned()),
     }
-}
-
-/// Why the words are no command line, in upstream's words.
-pub(super) fn mistake(error: &clap::Error) -> String {
-    match error.kind() {
-        ErrorKind::ValueValidation => match std::error::Error::source(error) {
-            Some(cause) => cause.to_string(),
-            None => first_line(error),
-        },
-        ErrorKind::InvalidValue => {
-            match (error.get(ContextKind::ValidValue), error.get(ContextKind::InvalidValue)) {
-                (Some(ContextValue::Strings(known)), Some(ContextValue::String(given))) => {
-                    format!("enum value must be one of {}, got '{given}'", known.join(","))
-                }
-                _ => first_line(error),
-            }
-        }
-        ErrorKind::MissingRequiredArgument => match error.get(ContextKind::InvalidArg) {
-            Some(ContextValue::Strings(missing)) => {
-                let flag = missing.first().and_then(|flag| flag.split(' ').next()).unwrap_or("");
-                format!("required flag {flag} not provided")
-            }
-            _ => first_line(error),
-        },
-        _ => first_line(error),
-    }
-}
-
-fn first_line(error: &clap::Error) -> String {
-    let text = error.to_string();
-    text.lines().next().unwrap_or("").trim_start_matches("error: ").to_owned()
 }
 
 /// The form in which scripts read the version, then our own.

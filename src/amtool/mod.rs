@@ -2,7 +2,6 @@
 //! It reads words, asks a server or a file, prints an answer; rules and parsers are those of the node.
 
 mod alert;
-mod arguments;
 mod author;
 mod check_config;
 mod cli;
@@ -15,27 +14,28 @@ pub(crate) mod doctor;
 mod failure;
 mod fields;
 mod json;
+mod line;
 mod local;
 mod moment;
 mod settings;
 mod silence;
 mod table;
 mod template;
-mod walk;
 mod watch;
 mod wire;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::CommandFactory as _;
 
-use crate::{complete, man};
+use crate::complete::{self, Shell};
+use crate::man;
 use cli::{Cli, Command};
 use console::Console;
 use context::Context;
 use failure::Failure;
-use walk::{Walk, Wanted};
+use line::Line;
 
 /// Runs one command line, whose first word is the program's name, and tells how it ended.
 pub(crate) fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -56,7 +56,7 @@ pub(crate) fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// What may stand in the place of the last word.
 pub(crate) fn completions(words: &[String]) -> String {
-    complete::candidates(&Cli::command(), words, walk::default_command)
+    complete::candidates(&Cli::command(), words, line::default_command)
 }
 
 /// Reads the words unparsed, because a mistyped flag must not look like a difference either.
@@ -66,23 +66,41 @@ fn is_routes_diff(words: &[String]) -> bool {
 }
 
 fn begin(words: Vec<String>, console: &Console) -> Result<ExitCode, Failure> {
-    let mut root = Cli::command();
-    let Walk { path, flags, arguments, wanted } = walk::walk(&root, words)?;
     let print = |text: &str| console.print(text).map(|()| ExitCode::SUCCESS);
-    match wanted {
-        Wanted::Run => {}
-        Wanted::Version => return print(&cli::version()),
-        Wanted::Script(shell) => return print(&complete::script(shell, "amtool")),
-        Wanted::Words(words) => return print(&completions(&words)),
-        Wanted::Manual(path) => return print(&man::page("amtool", root, &path)),
-        Wanted::Help(path) => return print(&cli::help(&mut root, &path)),
+    if words.first().is_some_and(|word| word == "--completion-bash") {
+        return print(&completions(&words[1..]));
     }
-    let given = settings::add_defaults(&root, &path, flags, console)?;
-    let words = walk::normal(&root, &path, &given, arguments)?;
-    let parsed = root.try_get_matches_from_mut(words);
-    let cli = parsed.and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
-    let cli = cli.map_err(|error| Failure::Why(cli::mistake(&error)))?;
-    start(cli, console)
+
+    let words = crate::cli::expand_files(words.into_iter().map(OsString::from))?;
+    let mut words = Vec::from_iter(words.iter().map(|word| word.to_string_lossy().into_owned()));
+    let request = take_request(&mut words);
+    let line = Line::new(words);
+
+    match request.as_deref() {
+        Some("--version") => print(&cli::version()),
+        Some("--completion-script-bash") => print(&complete::script(Shell::Bash, "amtool")),
+        Some("--completion-script-zsh") => print(&complete::script(Shell::Zsh, "amtool")),
+        Some("--completion-script-fish") => print(&complete::script(Shell::Fish, "amtool")),
+        Some("--help-man") => print(&man::page("amtool", Cli::command(), &line.path)),
+        None if !line.lacks_command() => start(line.parse(&settings::load(console)?)?, console),
+        _ => print(&cli::help(&mut Cli::command(), &line.path)),
+    }
+}
+
+/// Removes the first word that asks about the program instead of running a command.
+fn take_request(words: &mut Vec<String>) -> Option<String> {
+    let root = Cli::command();
+    let first_command = words.iter().position(|word| root.find_subcommand(word).is_some());
+
+    let is_request = |(at, word): (usize, &String)| match word.as_str() {
+        "help" => first_command.is_none_or(|command| at < command),
+        "-h" | "--help" | "--help-long" | "--help-man" | "--version" => true,
+        other => {
+            matches!(other.strip_prefix("--completion-script-"), Some("bash" | "zsh" | "fish"))
+        }
+    };
+    let at = words.iter().take_while(|word| *word != "--").enumerate().position(is_request)?;
+    Some(words.remove(at))
 }
 
 fn start(cli: Cli, console: &Console) -> Result<ExitCode, Failure> {

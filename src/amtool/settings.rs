@@ -5,22 +5,23 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use clap::Command;
 use tocsin_service::yaml::{self, Document, Kind};
 
 use super::console::Console;
 use super::failure::reason;
-use super::walk::{Given, knows};
 
-/// Adds to the flags what files say about those of the command that were not given.
+/// A flag's long name, and its default.
+#[derive(Debug)]
+pub(super) struct Setting {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+/// The settings of all files, in the order of their precedence.
 /// # Errors
 /// When a file is there and cannot be read, or is not a map of texts.
-pub(super) fn add_defaults(
-    root: &Command,
-    path: &[String],
-    mut given: Vec<Given>,
-    console: &Console,
-) -> Result<Vec<Given>, String> {
+pub(super) fn load(console: &Console) -> Result<Vec<Setting>, String> {
+    let mut all = Vec::new();
     for file in files(|name| std::env::var_os(name)) {
         let name = file.display().to_string();
         let failed = |error| format!("could not load config file: {error}");
@@ -37,14 +38,9 @@ pub(super) fn add_defaults(
         if let Some(warning) = warning {
             console.note(&warning);
         }
-        for setting in settings {
-            let known = given.iter().any(|other| other.name == setting.name);
-            if !known && knows(root, path, &setting.name) {
-                given.push(setting);
-            }
-        }
+        all.extend(settings);
     }
-    Ok(given)
+    Ok(all)
 }
 
 /// Upstream's files: first where the variables say that it looks since 0.35, then where it always has. After them those of Debian's
@@ -66,7 +62,7 @@ fn files(variable: impl Fn(&str) -> Option<OsString>) -> Vec<PathBuf> {
 }
 
 /// What a file sets, and a warning when it sets something twice: then the last value counts, as upstream.
-fn read(text: &str, name: &str) -> Result<(Vec<Given>, Option<String>), String> {
+fn read(text: &str, name: &str) -> Result<(Vec<Setting>, Option<String>), String> {
     let mistakes = match yaml::parse(text, name) {
         Ok(document) => return Ok((entries(&document, name)?, None)),
         Err(mistakes) => mistakes.summary(),
@@ -95,14 +91,14 @@ fn last_lines(text: &str) -> String {
     lines.join("\n")
 }
 
-fn entries(document: &Document, name: &str) -> Result<Vec<Given>, String> {
+fn entries(document: &Document, name: &str) -> Result<Vec<Setting>, String> {
     let Some(root) = document.root().filter(|_| !document.is_empty()) else {
         return Ok(Vec::new());
     };
     let Kind::Map(entries) = root.kind() else {
         return Err(format!("{name}: expected a YAML map of flag names to values"));
     };
-    let mut settings: Vec<Given> = Vec::new();
+    let mut settings: Vec<Setting> = Vec::new();
     for entry in entries.iter() {
         let Kind::Scalar(value) = entry.value.kind() else {
             return Err(format!(
@@ -123,14 +119,14 @@ fn entries(document: &Document, name: &str) -> Result<Vec<Given>, String> {
         }
 
         let value = if value.is_null() { "" } else { value.text() };
-        settings.push(Given { name: entry.key.text().to_owned(), value: value.to_owned() });
+        settings.push(Setting { name: entry.key.text().to_owned(), value: value.to_owned() });
     }
     rename_old(&mut settings);
     Ok(settings)
 }
 
 /// `comment_required` is the old name of `require-comment`.
-fn rename_old(settings: &mut Vec<Given>) {
+fn rename_old(settings: &mut Vec<Setting>) {
     let renamed = settings.iter().any(|setting| setting.name == "require-comment");
     settings.retain(|setting| !(renamed && setting.name == "comment_required"));
     for setting in settings {

@@ -2,8 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::NodeFlags;
-use super::Refusal;
+use super::{NodeFlags, Refusal};
 
 /// Files inside files are not followed further than this.
 const DEPTH_MAX: usize = 8;
@@ -12,41 +11,49 @@ const DEPTH_MAX: usize = 8;
 /// # Errors
 /// [`Refusal::Wrong`] when a file cannot be read.
 pub(super) fn read(words: impl IntoIterator<Item = OsString>) -> Result<Vec<OsString>, Refusal> {
-    let mut read = Vec::new();
-    for (i, word) in words.into_iter().enumerate() {
-        if i == 0 { read.push(word) } else { add(word, 0, &mut read)? }
-    }
-    Ok(read)
+    let mut words = words.into_iter();
+    let program = words.next();
+
+    let words =
+        expand_files(words).map_err(|why| Refusal::Wrong(format!("tocsin: error: {why}\n")))?;
+    Ok(program.into_iter().chain(words.into_iter().map(normal)).collect())
 }
 
-fn add(word: OsString, depth: usize, read: &mut Vec<OsString>) -> Result<(), Refusal> {
-    let Some(text) = word.to_str() else {
-        read.push(word);
+/// Replaces each `@file` before `--` by the lines of the file.
+/// # Errors
+/// Why a file cannot be read.
+pub(crate) fn expand_files(words: impl Iterator<Item = OsString>) -> Result<Vec<OsString>, String> {
+    let mut expanded = Vec::new();
+    for word in words {
+        add(word, 0, &mut expanded)?;
+    }
+    Ok(expanded)
+}
+
+fn add(word: OsString, depth: usize, expanded: &mut Vec<OsString>) -> Result<(), String> {
+    let path = word.to_str().and_then(|text| text.strip_prefix('@'));
+    let Some(path) = path.filter(|_| !expanded.iter().any(|word| word == "--")) else {
+        expanded.push(word);
         return Ok(());
     };
-    if let Some(path) = text.strip_prefix('@') {
-        if depth == DEPTH_MAX {
-            return Err(Refusal::Wrong(format!(
-                "tocsin: error: {text}: argument files include each other in a loop\n"
-            )));
-        }
-        let lines = std::fs::read_to_string(path)
-            .map_err(|error| Refusal::Wrong(format!("tocsin: error: {path}: {error}\n")))?;
-        for line in lines.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            add(line.into(), depth + 1, read)?;
-        }
-        return Ok(());
+    if depth == DEPTH_MAX {
+        return Err(format!("@{path}: argument files include each other in a loop"));
     }
-    if text == "--help-long" {
-        read.push("--help".into());
-        return Ok(());
+
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        add(line.into(), depth + 1, expanded)?;
     }
-    let negated = text.strip_prefix("--no-").filter(|name| NodeFlags::is_boolean(name));
-    read.push(match negated {
-        Some(name) => format!("--{name}=false").into(),
-        None => word,
-    });
     Ok(())
+}
+
+fn normal(word: OsString) -> OsString {
+    let text = word.to_str().unwrap_or_default();
+    match text.strip_prefix("--no-") {
+        Some(name) if NodeFlags::is_boolean(name) => format!("--{name}=false").into(),
+        _ if text == "--help-long" => "--help".into(),
+        _ => word,
+    }
 }
 
 #[cfg(test)]
@@ -64,6 +71,12 @@ mod tests {
             read(words).unwrap(),
             ["alertmanager", "--cluster.peer=a b:1", "--log.silences=false"]
         );
+    }
+
+    #[test]
+    fn two_dashes_end_files() {
+        let words = ["a", "--", "@b"].map(OsString::from);
+        assert_eq!(expand_files(words.clone().into_iter()).unwrap(), words);
     }
 
     #[test]

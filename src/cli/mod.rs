@@ -15,6 +15,7 @@ use tocsin_service::mistake::nearest;
 use crate::complete::{self, Shell};
 use crate::man;
 
+pub(crate) use arguments::expand_files;
 pub(crate) use image::has_unused_data_mount;
 pub(crate) use node::NodeFlags;
 

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory as _, ValueEnum};
+use clap::{Args, ValueEnum};
 use serde_json::json;
 use tocsin_service::clock::{Clock as _, SystemClock};
 use tocsin_service::health::Verdict;
 
-use super::cli::{Cli, existing_file, positive};
+use super::cli::{existing_file, positive};
 use super::console::Console;
 use super::failure::Failure;
 use super::settings;
@@ -65,7 +65,7 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
 }
 
 fn examine(flags: &Flags, console: &Console) -> Result<Verdict, Failure> {
-    let defaults = settings::add_defaults(&Cli::command(), &[], Vec::new(), console)?;
+    let defaults = settings::load(console)?;
     let default = |name: &str| {
         let setting = defaults.iter().find(|setting| setting.name == name)?;
         Some(setting.value.as_str()).filter(|value| !value.is_empty())

@@ -90,11 +90,42 @@ const DEBIANS_URL: &str =
 const FILE_WORDS: &str = "Tocsin names the file, the line or the pattern";
 const LOST_FAILURES: &str = "0.25 ends well on a file that is no JSON; newer versions do not";
 const HINT: &str = "Tocsin says how to do better";
+const USAGE: &str = "Tocsin has other words for an error in the command line";
 const WRONG_UNIT: &str = "newer versions name the unit, 0.25 the whole text";
 
 /// All of them.
 pub(super) const DIFFERENCES: &[Difference] = &[
-    error("template", "the help follows the error"),
+    error("template", USAGE),
+    error("nosuch", USAGE),
+    error("- -x", USAGE),
+    error("- --nosuch alert", USAGE),
+    error("- alert --output=xml", USAGE),
+    error("- -o", USAGE),
+    error("- --timeout=1x alert", USAGE),
+    error("- --timeout=1d alert", USAGE),
+    error("- -o json -o json alert", USAGE),
+    error("cluster show extra", USAGE),
+    error("config routes nosuch", USAGE),
+    error("--http.config.file=nosuch.yml alert", USAGE),
+    error("alert add --annotation", USAGE),
+    error("alert -aa", USAGE),
+    error("~home-wrong alert", USAGE),
+    error("silence add foo -c x -d -1h", USAGE),
+    error("silence query --within=1d", USAGE),
+    error("silence query --within=soon", USAGE),
+    error("silence query --nosuch", USAGE),
+    error("silence import nosuch.json", USAGE),
+    error("silence import silences.json more.json", USAGE),
+    error("- check-config nosuch.yml am.yml", USAGE),
+    error("- check-config t", USAGE),
+    error("config show extra", USAGE),
+    error("config show --nosuch", USAGE),
+    error("config routes --config.file=nosuch.yml", USAGE),
+    error("cluster nosuch", USAGE),
+    error("cluster show --nosuch", USAGE),
+    error("- template render --template.glob=none", USAGE),
+    error("- template render --template.text=x", USAGE),
+    error("- template render --template.glob=none --template.type=xml --template.text=x", USAGE),
     error("alert add foo --annotation='x=~y'", "0.25 speaks of labels where annotations are wrong"),
     output("config show -o extended", ADDRESS),
     output("config -o extended", ADDRESS),
@@ -108,7 +139,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     error("silence add foo -c x --start=2020", HINT),
     error("silence add foo -c x --end=soon", HINT),
     error("silence update $1 --start=bad", HINT),
-    error("silence import -w x silences.json", "0.25 names the function of Go that it has called"),
+    error("silence import -w x silences.json", USAGE),
     Difference {
         sometimes: true,
         ..error("silence import incomplete.json", "0.25 may end before it has counted the failures")

@@ -181,7 +181,7 @@ fn every_kind_of_receiver_can_be_compared() {
 fn trouble_is_never_a_difference() {
     let node = offline(CONFIG, CONFIG, &json!([]));
     check(&node, OFFLINE, 0, "No differences.");
-    check(&node, &format!("--mistyped {OFFLINE}"), 2, "unknown long flag");
+    check(&node, &format!("--mistyped {OFFLINE}"), 2, "'--mistyped'");
     check(&node, "config routes diff absent.yml", 2, "absent.yml");
 
     let closed = format!("--alertmanager.url=127.0.0.1:{} config routes diff new.yml", node.port);
