@@ -1,5 +1,9 @@
 //! Numbers and JSON strings as text.
 
+use std::io::Write as _;
+
+use tocsin_service::terminal::json_string;
+
 /// Appends a number in decimal.
 pub(crate) fn push_int(out: &mut Vec<u8>, mut n: u64) {
     let mut digits = [0; 20];
@@ -29,21 +33,5 @@ pub(crate) fn push_padded(out: &mut Vec<u8>, n: u64, width: u32) {
 
 /// Appends `text` as a JSON string; invalid UTF-8 becomes the replacement character.
 pub(crate) fn json_text(out: &mut Vec<u8>, text: &[u8]) {
-    out.push(b'"');
-    for c in String::from_utf8_lossy(text).chars() {
-        match c {
-            '"' | '\\' => out.extend_from_slice(&[b'\\', c as u8]),
-            // Control characters, and those that reorder or hide text in a terminal.
-            '\u{0}'..='\u{1f}'
-            | '\u{7f}'..='\u{9f}'
-            | '\u{200b}'..='\u{200f}'
-            | '\u{2028}'..='\u{202e}'
-            | '\u{2066}'..='\u{2069}'
-            | '\u{feff}' => {
-                out.extend_from_slice(format!("\\u{:04x}", u32::from(c)).as_bytes());
-            }
-            _ => out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-        }
-    }
-    out.push(b'"');
+    let _infallible = write!(out, "{}", json_string(&String::from_utf8_lossy(text)));
 }

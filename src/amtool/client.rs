@@ -315,7 +315,7 @@ pub(crate) fn load(file: &Path) -> Result<HttpConfig, Failure> {
 
 /// Accepts any certificate, and therefore follows no redirect. For an address without TLS, this
 /// saves reading the system's certificates, which costs more than the request.
-pub(super) fn unverified(mut config: HttpConfig) -> HttpConfig {
+pub(crate) fn unverified(mut config: HttpConfig) -> HttpConfig {
     config.follow_redirects = false;
     config.tls.insecure_skip_verify = true;
     config

@@ -1,18 +1,19 @@
 //! The demo's HTTP requests to its own nodes and balancer.
 
-use std::net::Ipv4Addr;
-
+use http::Method;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tocsin_node::client::{Client, Request, report};
+use tocsin_node::config_reader::http::HttpConfig;
+use url::Url;
 
 use super::TIMEOUT;
+use crate::amtool::client::unverified;
 
 /// Posts alerts to the balancer. The error is a text for the terminal.
 pub(super) async fn post_alerts(port: u16, alerts: Vec<Value>) -> Result<(), String> {
     let body = Value::Array(alerts).to_string();
 
-    match tokio::time::timeout(TIMEOUT, request(port, "POST", "/api/v2/alerts", &body)).await {
+    match tokio::time::timeout(TIMEOUT, request(port, Method::POST, "/api/v2/alerts", body)).await {
         Ok(Ok(200)) => Ok(()),
         Ok(Ok(503)) => {
             Err("no node is available (HTTP 503). Type \"s 1\" to start one.".to_owned())
@@ -26,22 +27,14 @@ pub(super) async fn post_alerts(port: u16, alerts: Vec<Value>) -> Result<(), Str
 /// Sends one request on a new connection, and returns the response's status.
 pub(super) async fn request(
     port: u16,
-    method: &str,
+    method: Method,
     path: &str,
-    body: &str,
-) -> std::io::Result<u16> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nConnection: close\r\n\
-         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(head.as_bytes()).await?;
+    body: String,
+) -> Result<u16, String> {
+    let url =
+        Url::parse(&format!("http://127.0.0.1:{port}{path}")).map_err(|error| report(&error))?;
+    let client = Client::new(&unverified(HttpConfig::default())).map_err(|error| report(&error))?;
 
-    let mut line = String::new();
-    BufReader::new(stream).take(1024).read_line(&mut line).await?;
-    line.split(' ')
-        .nth(1)
-        .and_then(|status| status.parse().ok())
-        .ok_or_else(|| std::io::Error::other("not an HTTP response"))
+    let answer = client.fetch(Request::json(method, url, body)).await;
+    answer.map(|answer| answer.status).map_err(|error| report(&error))
 }

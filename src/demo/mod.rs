@@ -238,7 +238,10 @@ impl Stage {
             for port in
                 [self.ports.node(1), self.ports.node(2), self.ports.node(3), self.ports.balancer()]
             {
-                while !matches!(request(port, "GET", "/-/ready", "").await, Ok(200)) {
+                while !matches!(
+                    request(port, http::Method::GET, "/-/ready", String::new()).await,
+                    Ok(200)
+                ) {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }

@@ -4,15 +4,16 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use http::{Request, Response, StatusCode};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
+use tocsin_service::web::{self, Body, Limits};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 use super::Event;
 
 /// The largest notification that the receiver reads, in bytes.
-const NOTIFICATION_MAX_BYTES: u64 = 1 << 20;
+const NOTIFICATION_MAX_BYTES: usize = 1 << 20;
 
 /// The lines of a webhook's configuration that make it send what [`readable_message`] reads.
 pub(super) const READABLE_PAYLOAD: &str = "
@@ -47,45 +48,28 @@ pub(super) async fn receive(
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
         .map_err(|error| format!("cannot listen on port {port}: {error}"))?;
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(read_notifications(stream, switch.clone(), events.clone()));
+
+    let handler = move |request: Request<_>, _| {
+        let (switch, events) = (switch.clone(), events.clone());
+        async move {
+            let body = web::read_body(request.into_body(), NOTIFICATION_MAX_BYTES).await;
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = accept(&body.unwrap_or_default(), &switch, &events).await;
+            response
         }
-    });
+    };
+    tokio::spawn(web::serve(vec![listener], Limits::default(), handler, CancellationToken::new()));
     Ok(())
 }
 
-async fn read_notifications(
-    stream: TcpStream,
-    switch: Switch,
-    events: mpsc::Sender<Event>,
-) -> std::io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    loop {
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            if (&mut stream).take(NOTIFICATION_MAX_BYTES).read_line(&mut line).await? == 0 {
-                return Ok(());
-            }
-            if line.trim_end().is_empty() {
-                break;
-            }
-            if let Some(("content-length", value)) = line.to_ascii_lowercase().split_once(':') {
-                length = value.trim().parse::<u64>().unwrap_or(0).min(NOTIFICATION_MAX_BYTES);
-            }
+async fn accept(body: &[u8], switch: &Switch, events: &mpsc::Sender<Event>) -> StatusCode {
+    if let Ok(body) = serde_json::from_slice::<Value>(body) {
+        if body["receiver"] == "demo" && switch.is_broken.load(Ordering::Relaxed) {
+            return StatusCode::UNAUTHORIZED;
         }
-        let mut body = Vec::new();
-        (&mut stream).take(length).read_to_end(&mut body).await?;
-        if let Ok(body) = serde_json::from_slice::<Value>(&body) {
-            if body["receiver"] == "demo" && switch.is_broken.load(Ordering::Relaxed) {
-                stream.write_all(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n").await?;
-                continue;
-            }
-            let _demo_ended = events.send(Event::Notification(body)).await;
-        }
-        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await?;
+        let _demo_ended = events.send(Event::Notification(body)).await;
     }
+    StatusCode::OK
 }
 
 /// The receiver and the title of a message, and its text indented below them.

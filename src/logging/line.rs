@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use tocsin_service::terminal::{json_string, needs_escape};
+
 /// The longest value printed, in bytes: alert texts come from anywhere.
 const VALUE_MAX_BYTES: usize = 1024;
 
@@ -72,29 +74,8 @@ fn needs_quotes(c: char) -> bool {
     matches!(c, ' ' | '=' | '"') || needs_escape(c)
 }
 
-/// Control characters, and those that reorder or hide what a terminal shows.
-fn needs_escape(c: char) -> bool {
-    tocsin_service::terminal::is_control(c)
-        || matches!(c, '\u{2028}' | '\u{2029}' | '\u{200b}'..='\u{200f}' | '\u{feff}')
-}
-
-/// A quoted string that is both Go's and JSON's form.
 fn quote(out: &mut String, value: &str) {
-    out.push('"');
-    for c in value.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            c if needs_escape(c) => {
-                let _infallible = write!(out, "\\u{:04x}", u32::from(c));
-            }
-            c => out.push(c),
-        }
-    }
-    out.push('"');
+    let _infallible = write!(out, "{}", json_string(value));
 }
 
 #[cfg(test)]

@@ -519,7 +519,7 @@ mod tests {
                 "{\"ts\":\"2026-11-22T19:13:13.234567Z\",\"client\":\"10.0.0.1:4321\""
             )
         );
-        assert!(text.contains("\"target\":\"/a?\\\"#\\u000a\",\"version\":\"HTTP/1.1\""), "{text}");
+        assert!(text.contains("\"target\":\"/a?\\\"#\\n\",\"version\":\"HTTP/1.1\""), "{text}");
         assert!(text.contains("\"ta_us\":14001") && text.contains("\"redispatched\":true"));
         assert!(text.ends_with(",\"fanout\":[],\"request_id\":\"ff-2\"}\n"), "{text}");
         let copies = [("a\"".to_owned(), 200, 5), ("b".to_owned(), 503, 6)];

@@ -1,6 +1,5 @@
 //! The admin token: who presents it may change state on the stats listener.
 
-use std::fmt::Write;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -128,11 +127,7 @@ fn random() -> Result<String, LbError> {
     let mut bytes = [0; 16];
     let failed = |e: getrandom::Error| LbError::Start(std::io::Error::other(e.to_string()));
     getrandom::fill(&mut bytes).map_err(failed)?;
-    let mut text = String::new();
-    for byte in bytes {
-        let _ = write!(text, "{byte:02x}");
-    }
-    Ok(text)
+    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
 #[cfg(test)]

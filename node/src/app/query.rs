@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
+use url::form_urlencoded;
 
 /// The parameters of one request, in order.
 #[derive(Debug, Default)]
@@ -11,8 +12,8 @@ pub(crate) struct Query<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 impl<'a> Query<'a> {
     /// Parses the part behind `?`. A pair with an invalid escape or a semicolon is dropped.
     pub(crate) fn parse(text: &'a str) -> Self {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty() && !pair.contains(';'));
-        Self(pairs.filter_map(pair).collect())
+        let pairs = text.split('&').filter(|pair| !pair.contains(';') && escapes_are_right(pair));
+        Self(pairs.flat_map(|pair| form_urlencoded::parse(pair.as_bytes())).collect())
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
@@ -43,24 +44,9 @@ impl<'a> Query<'a> {
     }
 }
 
-fn pair(text: &str) -> Option<(Cow<'_, str>, Cow<'_, str>)> {
-    let (name, value) = text.split_once('=').unwrap_or((text, ""));
-    Some((unescape(name, true)?, unescape(value, true)?))
-}
-
-/// Decodes percent escapes; `None` when one is invalid. In queries `+` is a space.
-pub(crate) fn unescape(text: &str, plus: bool) -> Option<Cow<'_, str>> {
-    if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
-        return Some(text.into());
-    }
-    if !escapes_are_right(text) {
-        return None;
-    }
-    if plus && text.contains('+') {
-        let spaced = text.replace('+', " ");
-        return Some(Cow::Owned(percent_decode_str(&spaced).decode_utf8_lossy().into_owned()));
-    }
-    Some(percent_decode_str(text).decode_utf8_lossy())
+/// Decodes the percent escapes of a path; `None` when one is invalid.
+pub(crate) fn unescape(path: &str) -> Option<Cow<'_, str>> {
+    escapes_are_right(path).then(|| percent_decode_str(path).decode_utf8_lossy())
 }
 
 /// Whether two hexadecimal digits follow each percent sign.

@@ -156,7 +156,7 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
         return refusal;
     }
 
-    let Some(path) = unescape(head.uri.path(), false) else {
+    let Some(path) = unescape(head.uri.path()) else {
         return plain_response(StatusCode::BAD_REQUEST, "400 Bad Request");
     };
     if let Some(refusal) = origin::refuse(web, &head) {
