@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tocsin_service::yaml::Field;
+use tocsin_service::yaml::{Field, Value};
 
 use super::keys::Keys;
 use super::memory;
 use super::read::namesakes;
-use super::show::Tree;
 use super::{CheckOptions, Observe, ObserveMode, OnError, ServerOptions, Timeouts};
 
 /// A pool of servers.
@@ -238,16 +237,16 @@ impl RetryOn {
         rule
     }
 
-    fn show(&self) -> Tree {
+    fn show(&self) -> Value {
         let words = [
             ("conn-failure", self.conn_failure),
             ("empty-response", self.empty_response),
             ("junk-response", self.junk_response),
             ("response-timeout", self.response_timeout),
         ];
-        let named = words.into_iter().filter(|(_, on)| *on).map(|(word, _)| Tree::from(word));
-        let statuses = self.statuses.iter().map(|status| Tree::from(status.to_string().as_str()));
-        Tree::List(named.chain(statuses).collect())
+        let named = words.into_iter().filter(|(_, on)| *on).map(|(word, _)| Value::from(word));
+        let statuses = self.statuses.iter().map(|status| Value::from(status.to_string()));
+        Value::List(named.chain(statuses).collect())
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use tocsin_service::yaml::Field;
+use tocsin_service::yaml::{Field, Value};
 
 use super::keys::{Keys, is_token};
-use super::show::Tree;
 
 /// Active health checks.
 #[derive(Clone, Debug, PartialEq)]
@@ -145,7 +144,7 @@ impl CheckOptions {
         let default = self.expect.clone();
         keys.list("expect", &mut self.expect, statuses, |(low, high)| {
             let text = if low == high { low.to_string() } else { format!("{low}-{high}") };
-            Tree::from(text.as_str())
+            Value::from(text.as_str())
         });
         if self.expect.is_empty() {
             let is_bare = keys.file().is_some_and(|section| section.list("expect").is_empty());
@@ -166,7 +165,7 @@ impl CheckOptions {
             *value = (*value).max(1);
         }
         keys.parsed("spread", &mut self.spread, percent, |percent| {
-            Tree::from(format!("{percent}%").as_str())
+            Value::from(format!("{percent}%"))
         });
         keys.word("init", &mut self.init);
         keys.flag("disable_on_404", &mut self.disable_on_404);

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use tocsin_service::network::Network;
 use tocsin_service::secret::{HIDDEN, Secret};
-use tocsin_service::yaml::{Field, Section};
+use tocsin_service::yaml::{Field, Section, Value};
 
 use super::Timeouts;
 use super::keys::{Keys, is_token};
-use super::show::Tree;
 
 /// A place where clients connect.
 #[derive(Clone, Debug, PartialEq)]
@@ -284,9 +283,9 @@ impl BindOptions {
         Some(bind)
     }
 
-    pub(super) fn show(&self) -> Tree {
+    pub(super) fn show(&self) -> Value {
         if *self == BindOptions::new(&self.address) {
-            return Tree::from(self.address.as_str());
+            return Value::from(self.address.as_str());
         }
         Keys::show(|keys| self.clone().keys(keys))
     }
@@ -297,7 +296,7 @@ impl BindOptions {
             no_address(&text).into_iter().for_each(|wrong| field.mistake(wrong));
             Some(text)
         };
-        keys.value("address", &mut self.address, address, |text| Tree::from(text.as_str()));
+        keys.value("address", &mut self.address, address, |text| Value::from(text.as_str()));
         keys.flag("http2", &mut self.http2);
         keys.flag("v6only", &mut self.v6only);
         keys.map_if_any("tls", &mut self.tls, TlsBind::default, TlsBind::keys);
@@ -343,7 +342,7 @@ impl BasicAuth {
                 |field: &Field<'_>| Some(field.entries().into_iter().filter_map(user).collect());
             keys.value("users", &mut self.users, read, |users| {
                 let names = users.iter().map(|(name, _)| format!("{name}: {HIDDEN}"));
-                Tree::List(names.map(|name| Tree::from(name.as_str())).collect())
+                Value::List(names.map(|name| Value::from(name.as_str())).collect())
             });
         }
     }

@@ -1,22 +1,22 @@
 //! The keys of `lb.yml`. Each section names its keys once, in a function `keys`: with a file it takes in what that says, without one
 //! it shows the values in effect.
 
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
+use tocsin_service::duration::format_duration;
 use tocsin_service::network::{BadNetwork, Network};
 use tocsin_service::secret::HIDDEN;
-use tocsin_service::yaml::{Field, Section};
-
-use super::show::Tree;
+use tocsin_service::yaml::{Field, Section, Value};
 
 /// A mapping whose keys are named one after the other.
 pub(super) enum Keys<'a> {
     /// In a file. What it does not say, or says wrongly, stays as it is.
     Read(Section<'a>),
     /// To be shown.
-    Show(Vec<(&'static str, Tree)>),
+    Show(Vec<(String, Value)>),
 }
 
 /// What a limit of 0 in a file stands for: longer than anything waits.
@@ -26,18 +26,26 @@ fn read_limit(field: &Field<'_>) -> Option<Duration> {
     field.duration().map(|limit| if limit.is_zero() { NO_LIMIT } else { limit })
 }
 
-fn show_limit(limit: &Duration) -> Tree {
-    Tree::from(if *limit == NO_LIMIT { Duration::ZERO } else { *limit })
+fn show_limit(limit: &Duration) -> Value {
+    format_duration(if *limit == NO_LIMIT { Duration::ZERO } else { *limit }).into()
+}
+
+fn show_path(path: &Path) -> Value {
+    path.display().to_string().into()
+}
+
+fn show_number(number: &impl Display) -> Value {
+    Value::Plain(number.to_string())
 }
 
 impl<'a> Keys<'a> {
     /// What `keys` names, to be shown.
-    pub(super) fn show(keys: impl FnOnce(&mut Keys<'a>)) -> Tree {
+    pub(super) fn show(keys: impl FnOnce(&mut Keys<'a>)) -> Value {
         let mut all = Keys::Show(Vec::new());
         keys(&mut all);
         match all {
-            Keys::Show(fields) => Tree::Map(fields),
-            Keys::Read(_) => Tree::Map(Vec::new()),
+            Keys::Show(fields) => Value::Map(fields),
+            Keys::Read(_) => Value::Map(Vec::new()),
         }
     }
 
@@ -62,7 +70,7 @@ impl<'a> Keys<'a> {
         key: &'static str,
         value: &mut T,
         read: impl FnOnce(&Field<'a>) -> Option<T>,
-        show: impl FnOnce(&T) -> Tree,
+        show: impl FnOnce(&T) -> Value,
     ) {
         match self {
             Keys::Read(section) => {
@@ -70,7 +78,7 @@ impl<'a> Keys<'a> {
                     *value = read;
                 }
             }
-            Keys::Show(fields) => fields.push((key, show(value))),
+            Keys::Show(fields) => fields.push((key.into(), show(value))),
         }
     }
 
@@ -80,7 +88,7 @@ impl<'a> Keys<'a> {
         key: &'static str,
         value: &mut T,
         parse: impl FnOnce(&str) -> Result<T, String>,
-        show: impl FnOnce(&T) -> Tree,
+        show: impl FnOnce(&T) -> Value,
     ) {
         let read = |field: &Field<'a>| {
             let text = field.text().filter(|_| !field.is_null())?;
@@ -91,25 +99,25 @@ impl<'a> Keys<'a> {
 
     /// True or false.
     pub(super) fn flag(&mut self, key: &'static str, value: &mut bool) {
-        self.value(key, value, Field::bool, |on| Tree::from(*on));
+        self.value(key, value, Field::bool, |on| Value::from(*on));
     }
 
     /// A text.
     pub(super) fn text(&mut self, key: &'static str, value: &mut String) {
-        self.value(key, value, Field::text, |text| Tree::from(text.as_str()));
+        self.value(key, value, Field::text, |text| Value::from(text.as_str()));
     }
 
     /// A text, of which an empty one is none.
     pub(super) fn word_or_none(&mut self, key: &'static str, value: &mut Option<String>) {
         let read = |field: &Field<'a>| Some(field.text().filter(|text| !text.is_empty()));
-        self.value(key, value, read, |text| Tree::from(text.as_deref().unwrap_or_default()));
+        self.value(key, value, read, |text| Value::from(text.as_deref().unwrap_or_default()));
     }
 
     /// A text that is shown only where there is one.
     pub(super) fn word_if_any(&mut self, key: &'static str, value: &mut Option<String>) {
         if self.file().is_some() || value.is_some() {
             let read = |field: &Field<'a>| field.text().filter(|_| !field.is_null()).map(Some);
-            self.value(key, value, read, |text| Tree::from(text.as_deref().unwrap_or_default()));
+            self.value(key, value, read, |text| Value::from(text.as_deref().unwrap_or_default()));
         }
     }
 
@@ -118,26 +126,27 @@ impl<'a> Keys<'a> {
         let read = |field: &Field<'a>| {
             Some(field.text().filter(|text| !text.is_empty()).map(PathBuf::from))
         };
-        let show = |path: &Option<PathBuf>| path.as_deref().map_or(Tree::from(""), Tree::from);
+        let show = |path: &Option<PathBuf>| path.as_deref().map_or(Value::from(""), show_path);
         self.value(key, value, read, show);
     }
 
     /// A path.
     pub(super) fn path(&mut self, key: &'static str, value: &mut PathBuf) {
         let read = |field: &Field<'a>| field.text().map(PathBuf::from);
-        self.value(key, value, read, |path| Tree::from(path.as_path()));
+        self.value(key, value, read, |path| show_path(path));
     }
 
     /// A text that is not shown.
     pub(super) fn secret(&mut self, key: &'static str, value: &mut String) {
-        self.value(key, value, Field::text, |_| Tree::from(HIDDEN));
+        self.value(key, value, Field::text, |_| Value::from(HIDDEN));
     }
 
     /// A whole number.
-    pub(super) fn number<T: TryFrom<u64> + Copy>(&mut self, key: &'static str, value: &mut T)
-    where
-        Tree: From<T>,
-    {
+    pub(super) fn number<T: TryFrom<u64> + Copy + Display>(
+        &mut self,
+        key: &'static str,
+        value: &mut T,
+    ) {
         let read = |field: &Field<'a>| {
             let number = field.unsigned().filter(|_| !field.is_null())?;
             let fitting = T::try_from(number).ok();
@@ -146,14 +155,13 @@ impl<'a> Keys<'a> {
             }
             fitting
         };
-        self.value(key, value, read, |number| Tree::from(*number));
+        self.value(key, value, read, show_number);
     }
 
     /// The most there may be at once; 0 is the default, as in HAProxy.
     pub(super) fn most<T>(&mut self, key: &'static str, value: &mut T)
     where
-        T: TryFrom<u64> + Copy + Default + PartialEq,
-        Tree: From<T>,
+        T: TryFrom<u64> + Copy + Display + Default + PartialEq,
     {
         let default = *value;
         self.number(key, value);
@@ -163,16 +171,17 @@ impl<'a> Keys<'a> {
     }
 
     /// A number of bytes, such as `16KiB`, `64MiB` or `512`.
-    pub(super) fn size<T: TryFrom<u64> + Copy>(&mut self, key: &'static str, value: &mut T)
-    where
-        Tree: From<T>,
-    {
-        self.parsed(key, value, tocsin_service::size::parse_size, |size| Tree::from(*size));
+    pub(super) fn size<T: TryFrom<u64> + Copy + Display>(
+        &mut self,
+        key: &'static str,
+        value: &mut T,
+    ) {
+        self.parsed(key, value, tocsin_service::size::parse_size, show_number);
     }
 
     /// A duration.
     pub(super) fn time(&mut self, key: &'static str, value: &mut Duration) {
-        self.value(key, value, Field::duration, |time| Tree::from(*time));
+        self.value(key, value, Field::duration, |time| format_duration(*time).into());
     }
 
     /// The longest that something may take; 0 is no limit.
@@ -186,7 +195,8 @@ impl<'a> Keys<'a> {
             "auto" => Some(None),
             _ => read_limit(field).map(Some),
         };
-        let show = |limit: &Option<Duration>| limit.as_ref().map_or(Tree::from("auto"), show_limit);
+        let show =
+            |limit: &Option<Duration>| limit.as_ref().map_or(Value::from("auto"), show_limit);
 
         self.value(key, value, read, show);
     }
@@ -196,7 +206,7 @@ impl<'a> Keys<'a> {
         let words = T::value_variants().iter().cloned();
         let words: Vec<_> = words.map(|value| (word(&value), value)).collect();
         let parse = |text: &str| one_of(text, &words);
-        self.parsed(key, value, parse, |value| Tree::from(word(value).as_str()));
+        self.parsed(key, value, parse, |value| Value::from(word(value)));
     }
 
     /// One of these words; a value is shown as the first that stands for it.
@@ -208,7 +218,7 @@ impl<'a> Keys<'a> {
     ) {
         let show = |value: &T| {
             let word = words.iter().find(|(_, meant)| meant == value);
-            Tree::from(word.map_or("", |(word, _)| *word))
+            Value::from(word.map_or("", |(word, _)| *word))
         };
         self.parsed(key, value, |text| one_of(text, words), show);
     }
@@ -225,7 +235,7 @@ impl<'a> Keys<'a> {
             }
             Some(text)
         };
-        self.value("name", value, read, |name| Tree::from(name.as_str()));
+        self.value("name", value, read, |name| Value::from(name.as_str()));
     }
 
     /// `HOST:PORT`.
@@ -237,7 +247,7 @@ impl<'a> Keys<'a> {
             }
             Some(text)
         };
-        self.value(key, value, read, |address| Tree::from(address.as_str()));
+        self.value(key, value, read, |address| Value::from(address.as_str()));
     }
 
     /// A list. An entry for which `read` has nothing is left out.
@@ -246,18 +256,18 @@ impl<'a> Keys<'a> {
         key: &'static str,
         values: &mut Vec<T>,
         read: impl FnMut(&Field<'a>) -> Option<T>,
-        show: impl FnMut(&T) -> Tree,
+        show: impl FnMut(&T) -> Value,
     ) {
         let all = |field: &Field<'a>| {
             let entries = field.list();
             (!field.is_null()).then(|| entries.iter().filter_map(read).collect())
         };
-        self.value(key, values, all, |values| Tree::List(values.iter().map(show).collect()));
+        self.value(key, values, all, |values| Value::List(values.iter().map(show).collect()));
     }
 
     /// A list of texts.
     pub(super) fn texts(&mut self, key: &'static str, values: &mut Vec<String>) {
-        self.list(key, values, Field::text, |text| Tree::from(text.as_str()));
+        self.list(key, values, Field::text, |text| Value::from(text.as_str()));
     }
 
     /// A list of networks.
@@ -266,7 +276,7 @@ impl<'a> Keys<'a> {
             let network = field.text()?.parse();
             network.map_err(|why: BadNetwork| field.mistake(why.to_string())).ok()
         };
-        self.list(key, values, read, |network| Tree::from(network.to_string().as_str()));
+        self.list(key, values, read, |network| Value::from(network.to_string()));
     }
 
     /// A list of mappings, each of which begins as `start` says.
@@ -290,7 +300,7 @@ impl<'a> Keys<'a> {
     pub(super) fn map(&mut self, key: &'static str, keys: impl FnOnce(&mut Keys<'a>)) {
         match self {
             Keys::Read(section) => keys(&mut Keys::Read(section.section_or_empty(key))),
-            Keys::Show(fields) => fields.push((key, Keys::show(keys))),
+            Keys::Show(fields) => fields.push((key.into(), Keys::show(keys))),
         }
     }
 
@@ -309,7 +319,7 @@ impl<'a> Keys<'a> {
                 }
             }
             (Keys::Show(fields), Some(value)) => {
-                fields.push((key, Keys::show(|inner| keys(&mut value.clone(), inner))));
+                fields.push((key.into(), Keys::show(|inner| keys(&mut value.clone(), inner))));
             }
             (Keys::Show(_), None) => {}
         }
@@ -326,7 +336,7 @@ impl<'a> Keys<'a> {
             Keys::Read(section) if section.field(key).is_some_and(|field| field.is_null()) => {
                 *value = None;
             }
-            Keys::Show(fields) if value.is_none() => fields.push((key, Tree::null())),
+            Keys::Show(fields) if value.is_none() => fields.push((key.into(), Value::Null)),
             all => all.map(key, |inner| keys(value.get_or_insert_default(), inner)),
         }
     }

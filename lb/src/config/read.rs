@@ -229,7 +229,7 @@ stats: {maxconn: 0}
         let most = (config.global.maxconn, front.maxconn, socket.maxconn);
         assert_eq!((most, config.stats.as_ref().unwrap().maxconn), ((4096, 3000, 10), 100));
         let shown = config.to_yaml();
-        assert!(shown.contains("client: \"0s\"") && !shown.contains("1y"), "{shown}");
+        assert!(shown.contains("client: 0s") && !shown.contains("1y"), "{shown}");
         assert_eq!(parse(&shown, "shown").unwrap(), config.with_fixed_names());
     }
 

@@ -1,71 +1,10 @@
 //! The configuration in effect, as YAML that reads back as the same, or as JSON. Passwords are not in it.
 
-use std::fmt::Write;
-use std::path::Path;
-use std::time::Duration;
-
-use tocsin_service::duration::format_duration;
+use tocsin_service::terminal::json_string;
+use tocsin_service::yaml::Value;
 
 use super::Config;
 use super::keys::Keys;
-
-/// What a file says: scalars are JSON's, which YAML understands.
-pub(super) enum Tree {
-    Scalar(String),
-    List(Vec<Tree>),
-    Map(Vec<(&'static str, Tree)>),
-}
-
-impl From<&str> for Tree {
-    fn from(text: &str) -> Self {
-        let mut out = Vec::new();
-        crate::text::json_text(&mut out, text.as_bytes());
-        Tree::Scalar(String::from_utf8_lossy(&out).into_owned())
-    }
-}
-
-impl From<bool> for Tree {
-    fn from(on: bool) -> Self {
-        Tree::Scalar(on.to_string())
-    }
-}
-
-impl From<u64> for Tree {
-    fn from(number: u64) -> Self {
-        Tree::Scalar(number.to_string())
-    }
-}
-
-impl From<u32> for Tree {
-    fn from(number: u32) -> Self {
-        Tree::from(u64::from(number))
-    }
-}
-
-impl From<usize> for Tree {
-    fn from(number: usize) -> Self {
-        Tree::Scalar(number.to_string())
-    }
-}
-
-impl From<Duration> for Tree {
-    fn from(time: Duration) -> Self {
-        Tree::from(format_duration(time).as_str())
-    }
-}
-
-impl From<&Path> for Tree {
-    fn from(path: &Path) -> Self {
-        Tree::from(path.display().to_string().as_str())
-    }
-}
-
-impl Tree {
-    /// Nothing, where there could be a mapping.
-    pub(super) fn null() -> Self {
-        Tree::Scalar("null".to_owned())
-    }
-}
 
 impl Config {
     /// What the shown text reads back as: that text gives every server a name.
@@ -79,70 +18,30 @@ impl Config {
 
     /// As YAML.
     pub fn to_yaml(&self) -> String {
-        let mut out = String::new();
-        block(&mut out, &self.tree(), 0);
-        out
+        self.shown().to_string()
     }
 
     /// As JSON.
     pub fn to_json(&self) -> String {
-        flow(&self.tree(), true)
+        json(&self.shown())
     }
 
-    fn tree(&self) -> Tree {
+    fn shown(&self) -> Value {
         Keys::show(|keys| self.clone().keys(keys))
     }
 }
 
-/// One line: JSON, or a flow of YAML, whose keys need no quotes.
-fn flow(tree: &Tree, quoted: bool) -> String {
-    let quote = if quoted { "\"" } else { "" };
-    match tree {
-        Tree::Scalar(text) => text.clone(),
-        Tree::List(all) => {
-            let all: Vec<_> = all.iter().map(|one| flow(one, quoted)).collect();
-            format!("[{}]", all.join(", "))
+/// One line, with the keys in their order.
+fn json(value: &Value) -> String {
+    match value {
+        Value::Text(text) => json_string(text).to_string(),
+        Value::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(json)).join(", ")),
+        Value::Map(entries) => {
+            let entries = entries.iter().map(|(key, value)| format!("\"{key}\": {}", json(value)));
+            format!("{{{}}}", Vec::from_iter(entries).join(", "))
         }
-        Tree::Map(fields) => {
-            let one = |(key, value): &(&str, Tree)| {
-                format!("{quote}{key}{quote}: {}", flow(value, quoted))
-            };
-            let all: Vec<_> = fields.iter().map(one).collect();
-            format!("{{{}}}", all.join(", "))
-        }
-    }
-}
-
-/// A line for each field of the upper levels; what is small stays on one.
-fn block(out: &mut String, tree: &Tree, indent: usize) {
-    let Tree::Map(fields) = tree else { return };
-    for (at, (key, value)) in fields.iter().enumerate() {
-        // The first field of a list's entry stands behind its dash.
-        let dashed = at == 0 && out.ends_with("- ");
-        let space = if dashed { 0 } else { indent };
-        let small = flow(value, false);
-        let lists_maps = |all: &Vec<Tree>| all.iter().any(|one| matches!(one, Tree::Map(_)));
-        match value {
-            Tree::List(all) if lists_maps(all) => {
-                let _ = writeln!(out, "{:space$}{key}:", "");
-                for one in all {
-                    let _ = write!(out, "{:1$}- ", "", indent + 2);
-                    match one {
-                        Tree::Map(_) if flow(one, false).len() > 160 => block(out, one, indent + 4),
-                        one => {
-                            let _ = writeln!(out, "{}", flow(one, false));
-                        }
-                    }
-                }
-            }
-            Tree::Map(_) if small.len() > 120 => {
-                let _ = writeln!(out, "{:space$}{key}:", "");
-                block(out, value, indent + 2);
-            }
-            _ => {
-                let _ = writeln!(out, "{:space$}{key}: {small}", "");
-            }
-        }
+        // Null, booleans and whole numbers look as in YAML.
+        scalar => scalar.to_string().trim_end().to_owned(),
     }
 }
 
@@ -208,7 +107,7 @@ stats: {bind: ['*:3', {address: '*:4', metrics_only: true}], alias: ['/haproxy?s
         );
         let config = parse(&text, "lb.yml").unwrap();
         let shown = config.to_yaml() + &config.to_json();
-        assert!(shown.contains("ann: <secret>") && shown.contains("url: \"<secret>\""), "{shown}");
+        assert!(shown.contains("ann: <secret>") && shown.contains("url: <secret>"), "{shown}");
         assert!(!shown.contains("$2b") && !shown.contains("h/x"), "{shown}");
     }
 }

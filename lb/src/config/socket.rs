@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use tocsin_service::yaml::Value;
+
 use super::keys::Keys;
-use super::show::Tree;
 
 /// The admin socket.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,9 +60,7 @@ impl AdminSocket {
         if self.given {
             keys.path("path", &mut self.path);
         }
-        keys.parsed("mode", &mut self.mode, octal, |mode| {
-            Tree::from(format!("0{mode:o}").as_str())
-        });
+        keys.parsed("mode", &mut self.mode, octal, |mode| Value::from(format!("0{mode:o}")));
         keys.word_or_none("owner", &mut self.owner);
         keys.word("level", &mut self.level);
         keys.limit("timeout", &mut self.timeout);

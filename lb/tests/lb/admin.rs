@@ -330,7 +330,7 @@ fn limits_are_set_and_frontends_stopped() {
     assert!(say("enable frontend alertmanager_frontend").contains("cannot enable"));
     assert!(say("show schema json").contains("objType"));
     let shown = say("show config");
-    assert!(shown.contains("default_backend: \"alertmanager_backend\""), "{shown}");
+    assert!(shown.contains("default_backend: alertmanager_backend\n"), "{shown}");
     assert_eq!(m.lb.page("/api/v1/config").status, 401);
     let token = format!("Authorization: Bearer {}\r\n", say("show admin-token").trim());
     let config = RawClient::to(m.lb.stats)
