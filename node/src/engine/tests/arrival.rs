@@ -1,4 +1,4 @@
-//! What the models need to recognise a short outage. All times are in seconds.
+//! What the model needs to recognise a short outage. All times are in seconds.
 
 /// An alert that has been resolved for this long begins a new firing period.
 const GAP: i64 = 15 * 60;

@@ -12,6 +12,7 @@ use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_core::time;
 
 use super::arrival::Arrival;
+use super::random::Random;
 use super::receiver::Heard;
 use super::world::{TestNode, World, epoch, hms};
 use crate::engine::ApiVersion;
@@ -67,18 +68,6 @@ const DAY: i64 = 86_400;
 /// The tests begin at ten.
 const START: i64 = 10 * 3600;
 
-/// A generator of numbers that is the same everywhere: xorshift.
-struct DayRandom(u64);
-
-impl DayRandom {
-    fn below(&mut self, bound: i64) -> i64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        i64::try_from(self.0 % u64::try_from(bound).unwrap()).unwrap()
-    }
-}
-
 /// The number of an alert: twenty names, ten clusters, ten nodes.
 type Id = u16;
 
@@ -132,7 +121,7 @@ enum DayStep {
 
 /// All steps by their second.
 fn script(seed: u64) -> BTreeMap<i64, Vec<DayStep>> {
-    let mut dice = DayRandom(seed);
+    let mut dice = Random(seed);
     let mut steps: BTreeMap<i64, Vec<DayStep>> = BTreeMap::new();
     for id in 0..ALERTS {
         let mut at = MINUTE * dice.below(600);
@@ -162,7 +151,7 @@ fn script(seed: u64) -> BTreeMap<i64, Vec<DayStep>> {
 }
 
 /// One alert fires for a while; answers when that is over.
-fn episode(id: Id, at: i64, dice: &mut DayRandom, steps: &mut BTreeMap<i64, Vec<DayStep>>) -> i64 {
+fn episode(id: Id, at: i64, dice: &mut Random, steps: &mut BTreeMap<i64, Vec<DayStep>>) -> i64 {
     let mut post = |at: i64, start, end| {
         steps.entry(at).or_default().push(DayStep::Post { id, start, end });
     };
@@ -643,8 +632,23 @@ fn line(heard: &Heard) -> String {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_day_of_two_hundred_alerts_is_notified_as_the_model_says() {
+    check_day(1).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_day_of_two_thousand_alerts_is_notified_as_the_model_says_level_2() {
-    let steps = script(0x5eed);
+    check_day(10).await;
+}
+
+/// Plays the day for the first of the ten `clusters`. No group has alerts of two clusters.
+async fn check_day(clusters: Id) {
+    let mut steps = script(0x5eed);
+    steps.retain(|_, steps| {
+        steps.retain(|step| !matches!(step, DayStep::Post { id, .. } if id / 20 % 10 >= clusters));
+        !steps.is_empty()
+    });
+
     let world = World::new().await;
     world.configure(CONFIG);
     let node = world.node().await;
@@ -676,5 +680,5 @@ async fn a_day_of_two_thousand_alerts_is_notified_as_the_model_says_level_2() {
     );
     let by = |receiver: &str| expected.iter().filter(|line| line.contains(receiver)).count();
     let told = ["/all", "/pager", "/hours", "/quiet"].map(by);
-    assert!(told.iter().all(|told| 300 < *told), "{told:?} say little");
+    assert!(told.iter().all(|told| *told > 30 * usize::from(clusters)), "{told:?} say little");
 }

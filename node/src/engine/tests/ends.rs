@@ -6,7 +6,7 @@ use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Lookup as _;
 use tocsin_core::time;
 
-use super::model::Random;
+use super::random::Random;
 use super::receiver::Heard;
 use super::world::{TestNode, World, hms, input};
 use crate::engine::{AlertQuery, ApiVersion};
@@ -175,7 +175,7 @@ async fn a_notified_end_stands_until_the_next_post() {
                 let name = format!("Alert{}", random.below(5));
                 ended.remove(&name);
                 let node = &nodes[random.index(nodes.len())];
-                post(node, &[&name], 30 + random.below(90)).await;
+                post(node, &[&name], 30 + random.below(90).unsigned_abs()).await;
             }
         }
         let live: Vec<_> = nodes.iter().collect();
