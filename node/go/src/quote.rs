@@ -1,9 +1,20 @@
 //! Go's quoting of text, both ways and byte for byte: group keys, matchers, log keys, `%q` of templates and errors depend on it.
 
-mod printable;
-
 use std::fmt::{self, Write};
 use std::str::Chars;
+use std::sync::LazyLock;
+
+use regex_syntax::hir::{Class, ClassUnicode, HirKind};
+
+/// The letters, marks, numbers, punctuation and symbols of Unicode 15, which Go 1.26 uses.
+static PRINTABLE: LazyLock<ClassUnicode> = LazyLock::new(|| {
+    let class = regex_syntax::parse(r"[\pL\pM\pN\pP\pS&&\p{Age:15.0}]");
+
+    match class.expect("the expression is valid").into_kind() {
+        HirKind::Class(Class::Unicode(class)) => class,
+        _ => unreachable!("the expression is a class"),
+    }
+});
 
 /// Writes `text` as Go's `strconv.Quote` does: quotes around it, `\"` and `\\`, `\n` and its like, `\x`, `\u` and `\U` with
 /// lower-case digits for what Go does not count as printable.
@@ -178,9 +189,10 @@ pub fn is_printable(rune: char) -> bool {
     if rune.is_ascii() {
         return matches!(rune, ' '..='~');
     }
-    let rune = u32::from(rune);
-    let after = printable::PRINTABLE.partition_point(|&(first, _)| first <= rune);
-    after.checked_sub(1).is_some_and(|at| rune <= printable::PRINTABLE[at].1)
+
+    let ranges = PRINTABLE.ranges();
+    let next = ranges.partition_point(|range| range.end() < rune);
+    ranges.get(next).is_some_and(|range| range.start() <= rune)
 }
 
 #[cfg(test)]
