@@ -228,39 +228,10 @@ pub fn nearest<'a>(wrong: &str, names: impl IntoIterator<Item = &'a str>) -> Opt
     let allowed = (wrong.chars().count() / 3).clamp(1, 3);
     names
         .into_iter()
-        .map(|name| (distance(&wrong, &plain(name)), name))
+        .map(|name| (strsim::osa_distance(&wrong, &plain(name)), name))
         .filter(|(distance, _)| *distance <= allowed)
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, name)| name)
-}
-
-/// How many letters must be put in, left out, replaced or swapped.
-fn distance(left: &str, right: &str) -> usize {
-    let (left, right): (Vec<char>, Vec<char>) = (left.chars().collect(), right.chars().collect());
-    let width = right.len() + 1;
-    let mut rows = vec![0; (left.len() + 1) * width];
-    for row in 0..=left.len() {
-        for column in 0..width {
-            let best = if row == 0 || column == 0 {
-                row + column
-            } else {
-                let same = left[row - 1] == right[column - 1];
-                let mut best = rows[(row - 1) * width + column - 1] + usize::from(!same);
-                best = best.min(rows[(row - 1) * width + column] + 1);
-                best = best.min(rows[row * width + column - 1] + 1);
-                let swapped = 1 < row
-                    && 1 < column
-                    && left[row - 1] == right[column - 2]
-                    && left[row - 2] == right[column - 1];
-                if swapped {
-                    best = best.min(rows[(row - 2) * width + column - 2] + 1);
-                }
-                best
-            };
-            rows[row * width + column] = best;
-        }
-    }
-    rows.last().copied().unwrap_or(0)
 }
 
 #[cfg(test)]
