@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use jiff::{Timestamp, tz};
 
-use super::{BadTime, Reader, rfc3339_nanos};
+use super::{BadTime, rfc3339, rfc3339_nanos};
 
 /// How far a clock is ahead of UTC, in minutes: all that RFC 3339 can say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -70,8 +70,7 @@ impl FromStr for OffsetTime {
 
     /// Reads RFC 3339 as Go's JSON decoder does: date, `T`, time, optional fraction, `Z` or `+hh:mm`.
     fn from_str(text: &str) -> Result<Self, BadTime> {
-        let read = Reader { rest: text.as_bytes() }.rfc3339();
-        Ok(read.ok_or_else(|| BadTime { text: text.to_owned() })?.time())
+        rfc3339::parse(text)
     }
 }
 
