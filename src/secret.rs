@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use encoding_rs::{Encoding, UTF_8};
 use tocsin_node::access::TokenHash;
 use tocsin_service::secret::{self, Line, Secret};
 
@@ -58,10 +59,10 @@ fn read_input() -> io::Result<Option<Secret>> {
         return Ok(None);
     }
 
-    if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+    if Encoding::for_bom(&bytes).is_some_and(|(encoding, _)| encoding != UTF_8) {
         input.read_to_end(&mut bytes)?;
     }
-    secret::decode(bytes).map(Some)
+    secret::decode(&bytes).map(Some)
 }
 
 fn print_hash(hash: io::Result<Option<String>>, rule: &str) -> ExitCode {

@@ -223,7 +223,7 @@ fn grant(path: &Path, is_read: bool) -> String {
 
 /// A line for each file of templates that a configuration names and this process may not read. Of secrets the configuration warns.
 pub(crate) fn unreadable(config: &Path) -> Vec<String> {
-    let text = std::fs::read_to_string(config).unwrap_or_default();
+    let text = yaml::read_file(config).unwrap_or_default();
     let files = named_by(|key| key == "templates", &text, config, Path::new("/"));
     let why = |file: &Named| access(&file.path, Access::READ_OK).err().map(io::Error::from);
     let tell =

@@ -364,5 +364,5 @@ fn nodes(found: &Found) -> convert::Nodes {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
+    tocsin_service::yaml::read_file(path).map_err(|error| format!("{}: {error}", path.display()))
 }

@@ -51,7 +51,6 @@ fn is_haproxy_config(text: &str) -> bool {
     const DIRECTIVES: [&str; 5] = ["bind", "server", "mode", "timeout", "log"];
 
     let mut lines = text
-        .trim_start_matches('\u{feff}')
         .lines()
         .filter_map(|line| line.split('#').next())
         .filter(|line| !line.trim().is_empty());

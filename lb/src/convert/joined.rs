@@ -34,7 +34,7 @@ impl JoinedFiles {
     /// Appends a file.
     pub fn add(&mut self, path: &Path, text: &str) {
         self.starts.push((self.text.lines().count(), path.to_owned()));
-        self.text.push_str(text.trim_start_matches('\u{feff}'));
+        self.text.push_str(text);
         if !self.text.ends_with('\n') {
             self.text.push('\n');
         }

@@ -6,11 +6,11 @@ fn peers(list: &str) -> SetupFlags {
     SetupFlags { peers: list.split(' ').map(str::to_owned).collect(), ..SetupFlags::default() }
 }
 
-/// Also checks the text as Notepad saves it, and that a second run changes nothing.
+/// Also checks the text with Windows line ends, and that a second run changes nothing.
 #[track_caller]
 fn check(before: &str, wanted: &SetupFlags, after: &str) {
     let edited = |text: &str| update(text.to_owned(), wanted, None).unwrap().0;
-    let notepad = |text: &str| format!("\u{feff}# größe\n{text}").replace('\n', "\r\n");
+    let notepad = |text: &str| format!("# größe\n{text}").replace('\n', "\r\n");
 
     assert_eq!(edited(before), after);
     assert_eq!(edited(&notepad(before)), notepad(after));

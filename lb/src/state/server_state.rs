@@ -110,7 +110,7 @@ pub(super) struct StoredServer {
 
 /// Each server of the text, or why its line cannot be used.
 pub(super) fn parse(text: &str) -> Vec<Result<StoredServer, String>> {
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let lines = (1..).zip(text.lines().map(str::trim));
     let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     if let Some((number, _)) = lines.next().filter(|(_, version)| *version != "1") {
         return vec![Err(format!("line {number}: expected the format version, 1"))];

@@ -82,7 +82,7 @@ impl files::Content for Pem {
         let bytes = std::fs::read(path)?;
 
         // Some files have words in other encodings between the blocks.
-        let text = secret::decode(bytes.clone())
+        let text = secret::decode(&bytes)
             .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned().into());
         Ok(Self { text, place: path.display().to_string() })
     }

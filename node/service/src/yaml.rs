@@ -197,6 +197,7 @@ pub fn parse_untrusted(text: &str) -> Result<Document, Mistakes> {
 }
 
 fn parse_file(text: &str, file: &str, ours: bool) -> Result<Document, Mistakes> {
+    // YAML allows the mark, and the stored copy of a team's file may have it.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let report = Report::new(file, text);
     let built = build(&report, text, usize::MAX, ours);

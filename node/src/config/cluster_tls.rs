@@ -14,7 +14,7 @@ use crate::config_reader::source::rebase;
 /// # Errors
 /// All mistakes in it, or why a file could not be read.
 pub fn cluster_tls(path: &Path) -> Result<Certificates, Mistakes> {
-    let File { text, name, directory } = file(path)?;
+    let File { text, name, directory, .. } = file(path)?;
     let document = yaml::parse(&text, &name)?;
     Ok(document.read(|root| parts(root, &directory))?.value)
 }

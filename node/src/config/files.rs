@@ -93,7 +93,7 @@ impl files::Content for ContentHash {
 /// The files that the configuration on disk names, also if it is not in effect: one of them may be the reason.
 fn named_by(options: &Options) -> Option<Vec<PathBuf>> {
     let path = Some(&options.config_file).filter(|path| path.is_file())?;
-    let File { text, name, directory } = file(path).ok()?;
+    let File { text, name, directory, .. } = file(path).ok()?;
     let read = |root: &Section<'_>| {
         root.ignore_unknown();
         let pattern = |text: &String| rebase(&directory, text).display().to_string();

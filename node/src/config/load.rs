@@ -26,10 +26,12 @@ const VARIABLES_HINT: &str = "add --config.expand-env, or write the value itself
 /// # Errors
 /// All mistakes in it, or why it could not be read.
 pub fn load(path: &Path, features: Features) -> Result<Config, Mistakes> {
-    let File { text, name, directory } = file(path)?;
+    let File { text, bytes, name, directory } = file(path)?;
     let mut rules = Rules::new(mode(features), directory, false);
     rules.checks_files = true;
-    finish(read(&text, &name, rules, features)?, &name, features)
+
+    let config = read(&text, &name, rules, features)?;
+    finish(Config { file_hash: file_hash(&bytes), ..config }, &name, features)
 }
 
 /// Adds what only a node needs.
@@ -55,7 +57,7 @@ pub(super) fn finish(
 /// # Errors
 /// As [`load`].
 pub fn load_unshown(path: &Path, features: Features) -> Result<Config, Mistakes> {
-    let File { text, name, directory } = file(path)?;
+    let File { text, name, directory, .. } = file(path)?;
     let mut config = read(&text, &name, Rules::silent(mode(features), directory), features)?;
     config.note_unreadable(&name, &glob::list(&config.templates).unwrap_or_default());
     Ok(config)
@@ -66,7 +68,8 @@ pub fn load_unshown(path: &Path, features: Features) -> Result<Config, Mistakes>
 /// All mistakes in it.
 pub fn check(text: &str, name: &str, features: Features) -> Result<Config, Mistakes> {
     let directory = Path::new(name).parent().unwrap_or(Path::new("")).to_owned();
-    read(text, name, Rules::new(mode(features), directory, false), features)
+    let config = read(text, name, Rules::new(mode(features), directory, false), features)?;
+    Ok(Config { file_hash: file_hash(text.as_bytes()), ..config })
 }
 
 /// Paths of all secret keys in the sections that `text` has, and whether `text` sets them: for the test that looks for secrets
@@ -125,13 +128,8 @@ pub(super) fn read(
     let document = parse(text, name, features)?;
     let document = if rules.shown { document.allow_hidden() } else { document };
     let expanded = features.expand_env.then(|| &**document.expanded());
-    let is_silent = rules.silent;
 
-    let mut config = read_document(&document, name, rules, expanded)?;
-    if !is_silent {
-        config.file_hash = file_hash(text.as_bytes());
-    }
-    Ok(config)
+    read_document(&document, name, rules, expanded)
 }
 
 /// `expanded` has the values of variables, which are not shown.
@@ -401,8 +399,8 @@ fn settings_hash(config: &Config) -> Result<u64, String> {
 }
 
 /// See [`Config::file_hash`].
-pub(super) fn file_hash(text: &[u8]) -> u64 {
-    let digest = Md5::digest(text);
+pub(super) fn file_hash(content: &[u8]) -> u64 {
+    let digest = Md5::digest(content);
     let mut bytes = [0; 8];
     bytes[..6].copy_from_slice(&digest[..6]);
     u64::from_le_bytes(bytes)

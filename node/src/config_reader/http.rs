@@ -671,7 +671,7 @@ pub(crate) fn of_receiver_at(
 /// # Errors
 /// All mistakes in it, or why it could not be read.
 pub fn load(path: &Path) -> Result<HttpConfig, Mistakes> {
-    let File { text, name, directory } = file(path)?;
+    let File { text, name, directory, .. } = file(path)?;
     let mut rules = Rules::new(Mode::default(), directory.clone(), false);
     rules.searches_parent = true;
     let document = yaml::parse(&text, &name)?;

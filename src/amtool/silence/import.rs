@@ -72,7 +72,9 @@ fn read(file: Option<&Path>) -> Result<String, Failure> {
     };
 
     let name = file.map_or_else(|| "standard input".to_owned(), |file| file.display().to_string());
-    bytes.and_then(yaml::decode).map_err(|error| format!("read {name}: {}", reason(&error)).into())
+    bytes
+        .and_then(|bytes| yaml::decode(&bytes))
+        .map_err(|error| format!("read {name}: {}", reason(&error)).into())
 }
 
 /// Posts one and tells its id; with an id that the server does not know it is a new one.

@@ -23,19 +23,19 @@ pub fn read_file(path: &Path) -> io::Result<Secret> {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "larger than 1 MiB"));
     }
 
-    Ok(decode(bytes)?.reveal().trim().into())
+    Ok(decode(&bytes)?.reveal().trim().into())
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark.
 /// # Errors
 /// The bytes are not text.
-pub fn decode(bytes: Vec<u8>) -> io::Result<Secret> {
+pub fn decode(bytes: &[u8]) -> io::Result<Secret> {
     let text = yaml::decode(bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| {
         io::Error::new(io::ErrorKind::InvalidData, "not text; save the file as UTF-8")
     })?;
 
-    Ok(text.trim_start_matches('\u{feff}').into())
+    Ok(text.as_str().into())
 }
 
 /// A line of a file that has one secret per line.

@@ -9,7 +9,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 
 /// YAML text. Methods return `None` where the text's form prevents an edit, as behind an alias.
 pub struct Editor {
-    /// The current text.
+    /// The current text, without a byte order mark.
     pub text: String,
 }
 
@@ -125,7 +125,7 @@ impl Editor {
     }
 
     fn line_start(&self, at: usize) -> usize {
-        self.text[..at].rfind('\n').map_or(bom_bytes(&self.text), |newline| newline + 1)
+        self.text[..at].rfind('\n').map_or(0, |newline| newline + 1)
     }
 
     /// The dash that opens the list item at `item`.
@@ -163,20 +163,15 @@ impl Located {
     }
 }
 
-fn bom_bytes(text: &str) -> usize {
-    text.len() - text.trim_start_matches('\u{feff}').len()
-}
-
 /// The root of the first document.
 fn locate(text: &str) -> Option<Located> {
-    let bom = bom_bytes(text);
     // The parser counts characters.
-    let offsets: Vec<_> = text[bom..].char_indices().map(|(at, _)| bom + at).collect();
+    let offsets: Vec<_> = text.char_indices().map(|(at, _)| at).collect();
     let offset = |index: usize| offsets.get(index).copied().unwrap_or(text.len());
     let leaf = |bytes, shape| Located { bytes, shape, is_flow: false, children: Vec::new() };
 
     let mut open: Vec<Located> = Vec::new();
-    for event in Parser::new_from_str(&text[bom..]) {
+    for event in Parser::new_from_str(text) {
         let (event, span) = event.ok()?;
         let start = offset(span.start.index());
         let end = offset(span.end.index());

@@ -3,33 +3,32 @@
 use std::io;
 use std::path::Path;
 
-/// Reads a file in UTF-8, or in UTF-16 with its mark, as PowerShell and Notepad write it.
+use encoding_rs::{DecoderResult, UTF_8};
+
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark, as PowerShell and Notepad write it.
 /// # Errors
 /// When it cannot be read, or is neither.
 pub fn read_file(path: &Path) -> io::Result<String> {
-    decode(std::fs::read(path)?)
+    decode(&std::fs::read(path)?)
 }
 
-/// Decodes the content of a file as [`read_file`] does. A byte order mark stays in the text.
+/// Decodes the content of a file as [`read_file`] does. The text has no byte order mark.
 /// # Errors
-/// When it is neither UTF-8 nor UTF-16.
-pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
-        Some([0xff, 0xfe]) => u16::from_le_bytes,
-        Some([0xfe, 0xff]) => u16::from_be_bytes,
-        _ => {
-            return String::from_utf8(bytes).map_err(|error| {
-                let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-                let line = good.split(|byte| *byte == b'\n').count();
-                let why = format!("not valid UTF-8 in line {line}");
-                io::Error::new(io::ErrorKind::InvalidData, why)
-            });
-        }
-    };
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().map(|pair| unit(*pair)));
-    let text = text.collect::<Result<String, _>>().ok().filter(|_| rest.is_empty());
-    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-16"))
+/// The encoding, and the line of the first invalid byte.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let mut decoder = UTF_8.new_decoder();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.ok_or(io::ErrorKind::FileTooLarge)?);
+
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
+    if result != DecoderResult::InputEmpty {
+        let line = text.split('\n').count();
+        let why = format!("not valid {} in line {line}", decoder.encoding().name());
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+
+    // A converted file may begin with the mark of its former encoding as well.
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 #[cfg(test)]
@@ -38,15 +37,26 @@ mod tests {
 
     #[test]
     fn files_are_read_as_people_save_them() {
-        let text = "\u{feff}a: größe 😀\r\n";
-        let units = |to: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(to).collect::<Vec<_>>();
-        for bytes in [text.into(), units(u16::to_le_bytes), units(u16::to_be_bytes)] {
-            assert_eq!(decode(bytes).unwrap(), text);
+        let text = "a: größe 😀\r\n";
+        let marked = format!("\u{feff}{text}");
+        let units = |to: fn(u16) -> [u8; 2]| Vec::from_iter(marked.encode_utf16().flat_map(to));
+
+        for bytes in
+            [text.into(), marked.clone().into(), units(u16::to_le_bytes), units(u16::to_be_bytes)]
+        {
+            assert_eq!(decode(&bytes).unwrap(), text);
         }
-        let refused = |bytes: &[u8]| decode(bytes.to_vec()).unwrap_err().to_string();
-        assert_eq!(refused(b"a: b\nc: \xe9\n"), "not valid UTF-8 in line 2");
-        for cut in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
-            assert_eq!(refused(cut), "not valid UTF-16");
+    }
+
+    #[test]
+    fn invalid_bytes_are_refused_with_their_line() {
+        for (bytes, expected) in [
+            (&b"a: \xef\xbf\xbd\nc: \xe9\n"[..], "not valid UTF-8 in line 2"),
+            (b"\xef", "not valid UTF-8 in line 1"),
+            (b"\xff\xfea", "not valid UTF-16LE in line 1"),
+            (b"\xfe\xff\x00\n\xd8\x00", "not valid UTF-16BE in line 2"),
+        ] {
+            assert_eq!(decode(bytes).unwrap_err().to_string(), expected);
         }
     }
 }

@@ -71,10 +71,11 @@ impl Main {
             return Err(Mistake::of_file("--config.team-label", text).into());
         }
 
-        let File { text, name, directory } = file(path)?;
+        let File { text, bytes, name, directory } = file(path)?;
         let mut rules = Rules::new(load::mode(features), directory.clone(), false);
         rules.checks_files = is_node;
-        let config = load::read(&text, &name, rules, features)?;
+        let mut config = load::read(&text, &name, rules, features)?;
+        config.file_hash = load::file_hash(&bytes);
 
         let document = load::parse(&text, &name, features)?;
         let rules = Rules::silent(load::mode(features), directory.clone());

@@ -361,6 +361,16 @@ fn the_hash_of_a_file_is_the_start_of_its_md5_in_little_endian() {
 }
 
 #[test]
+fn the_hash_of_a_file_covers_its_byte_order_mark() {
+    let text = "\u{feff}route: {receiver: a}\nreceivers: [{name: a}]";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+
+    let config = crate::config::load(file.path(), crate::options::Features::default()).unwrap();
+    assert_eq!(config.file_hash, crate::config::load::file_hash(text.as_bytes()));
+}
+
+#[test]
 fn a_password_in_a_url_is_masked_and_compared_as_a_secret() {
     let pager = |password| {
         receiver(&format!(

@@ -75,7 +75,7 @@ impl KnownAlerts {
         let mut bytes = Vec::new();
         let text = std::fs::File::open(path)
             .and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes))
-            .and_then(|_| yaml::decode(bytes))
+            .and_then(|_| yaml::decode(&bytes))
             .map_err(|error| format!("read {name}: {}", reason(&error)))?;
 
         let mut known = Self::parse(&text).map_err(|error| {
@@ -88,7 +88,6 @@ impl KnownAlerts {
     }
 
     fn parse(text: &str) -> serde_json::Result<Self> {
-        let text = text.trim_start_matches('\u{feff}');
         if !text.trim_start().starts_with('[') {
             return serde_json::from_str(text);
         }

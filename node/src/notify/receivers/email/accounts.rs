@@ -21,7 +21,7 @@ impl SmtpAccounts {
     /// # Errors
     /// All mistakes in it, or why it cannot be read.
     pub(crate) fn load(path: &Path) -> Result<Self, Mistakes> {
-        let File { text, name, directory } = file(path)?;
+        let File { text, name, directory, .. } = file(path)?;
         let rules = Rules::silent(Mode::default(), directory);
         let reading = yaml::parse(&text, &name)?.read(|root| {
             let mut accounts = Self::default();
