@@ -1,7 +1,10 @@
 //! Finds files by shell patterns as Go's `filepath.Glob`: `*`, `?`, `[…]` and backslash in any part of the path, no `**`.
 
+use std::iter::Peekable;
 use std::path::{Path, PathBuf};
+use std::str::Chars;
 
+use glob::Pattern;
 use tocsin_service::optional;
 
 /// A pattern with a bracket that is not closed, or a backslash at its end.
@@ -13,11 +16,7 @@ pub struct BadPattern(pub String);
 /// # Errors
 /// [`BadPattern`].
 pub fn check(pattern: &str) -> Result<(), BadPattern> {
-    let letters: Vec<char> = pattern.chars().collect();
-    match matches(&letters, &[]) {
-        Ok(_) if parts_are_good(&letters) => Ok(()),
-        _ => Err(BadPattern(pattern.to_owned())),
-    }
+    compile(pattern).map(drop).ok_or_else(|| BadPattern(pattern.to_owned()))
 }
 
 /// What patterns match.
@@ -62,14 +61,15 @@ impl Listing {
         self.files.into_iter().chain(self.unreadable.into_iter().map(|(path, _)| path)).collect()
     }
 
+    /// The library's own search would take a path that cannot be examined for an absent one.
     fn find(&mut self, pattern: &Path) -> Vec<PathBuf> {
         if !is_pattern(&pattern.to_string_lossy()) {
             let found = self.noted(pattern, optional::present(pattern, pattern.symlink_metadata()));
             return found.map(|_| pattern.to_owned()).into_iter().collect();
         }
 
-        let Some(name) = pattern.file_name() else { return Vec::new() };
-        let name: Vec<char> = name.to_string_lossy().chars().collect();
+        let name = pattern.file_name().and_then(|name| compile(&name.to_string_lossy()));
+        let Some(name) = name else { return Vec::new() };
         let parent = pattern.parent().unwrap_or(Path::new(""));
         let mut directories = match is_pattern(&parent.to_string_lossy()) {
             true => self.find(parent),
@@ -83,8 +83,7 @@ impl Listing {
             let listed = if directory.as_os_str().is_empty() { Path::new(".") } else { &directory };
             for entry in self.noted(listed, optional::list(listed)) {
                 let file = entry.file_name().unwrap_or_default();
-                let letters: Vec<char> = file.to_string_lossy().chars().collect();
-                if matches(&name, &letters) == Ok(true) {
+                if name.matches(&file.to_string_lossy()) {
                     found.push(directory.join(file));
                 }
             }
@@ -97,113 +96,66 @@ impl Listing {
     }
 }
 
-/// Whether a part of a pattern is well-formed.
-fn parts_are_good(pattern: &[char]) -> bool {
-    let mut at = 0;
-    while let Some(letter) = pattern.get(at) {
+/// Translates Go's syntax into the library's, which has `**` and `[!a]`, but no backslash.
+fn compile(pattern: &str) -> Option<Pattern> {
+    let mut translated = String::new();
+    let mut rest = pattern.chars().peekable();
+
+    while let Some(letter) = rest.next() {
         match letter {
-            '\\' if at + 1 == pattern.len() => return false,
-            '\\' => at += 2,
-            '[' => match class(&pattern[at..], 'x') {
-                Ok((_, length)) => at += length,
-                Err(Malformed) => return false,
-            },
-            _ => at += 1,
+            '*' if translated.ends_with('*') => {}
+            '\\' => translated += &Pattern::escape(&rest.next()?.to_string()),
+            '[' => translated += &class(&mut rest)?,
+            _ => translated.push(letter),
         }
     }
-    true
+    Pattern::new(&translated).ok()
 }
 
-#[derive(Debug, PartialEq, Eq)]
-struct Malformed;
+/// Translates a class after its opening bracket.
+fn class(rest: &mut Peekable<Chars<'_>>) -> Option<String> {
+    let negation = if rest.next_if_eq(&'^').is_some() { "!" } else { "" };
+    let mut bracket = "";
+    // No name has this character. It keeps a following `!` or `-` literal.
+    let mut ranges = String::from("\0-\0");
 
-/// Whether a name matches a part of a pattern.
-fn matches(pattern: &[char], name: &[char]) -> Result<bool, Malformed> {
-    // Positions at which to go on when the last star must match one letter more.
-    let mut retry: Option<(usize, usize)> = None;
-    let (mut at, mut of) = (0, 0);
     loop {
-        let step = match (pattern.get(at), name.get(of)) {
-            (None, None) => return Ok(true),
-            (Some('*'), _) => {
-                retry = Some((at + 1, of));
-                at += 1;
-                continue;
-            }
-            (Some('?'), Some(letter)) if *letter != '/' => Some(1),
-            (Some('['), Some(letter)) => {
-                let (hit, length) = class(&pattern[at..], *letter)?;
-                hit.then_some(length)
-            }
-            (Some('\\'), letter) => match pattern.get(at + 1) {
-                None => return Err(Malformed),
-                Some(wanted) => (Some(wanted) == letter).then_some(2),
-            },
-            (Some(wanted), Some(letter)) if wanted == letter => Some(1),
-            _ => None,
-        };
-        match (step, retry) {
-            (Some(length), _) => {
-                at += length;
-                of += 1;
-            }
-            (None, Some((after, taken)))
-                if name.get(taken).is_some_and(|letter| *letter != '/') =>
-            {
-                retry = Some((after, taken + 1));
-                (at, of) = (after, taken + 1);
-            }
-            (None, _) => return Ok(false),
+        let low = class_letter(rest)?;
+        let high = if rest.next_if_eq(&'-').is_some() { class_letter(rest)? } else { low };
+
+        // The library takes `]` only as the first member, so a range ends beside it.
+        if (low..=high).contains(&']') {
+            bracket = "]";
+        }
+        ranges.push(if low == ']' { '^' } else { low });
+        ranges.push('-');
+        ranges.push(if high == ']' { '\\' } else { high });
+
+        if rest.next_if_eq(&']').is_some() {
+            return Some(format!("[{negation}{bracket}{ranges}]"));
         }
     }
 }
 
-/// Reads a class at the pattern's start: whether it has the letter, and its length.
-fn class(pattern: &[char], letter: char) -> Result<(bool, usize), Malformed> {
-    let negated = pattern.get(1) == Some(&'^');
-    let mut at = if negated { 2 } else { 1 };
-    let (mut hit, mut ranges) = (false, 0);
-    loop {
-        if pattern.get(at) == Some(&']') && ranges > 0 {
-            return Ok((hit != negated, at + 1));
-        }
-        let (low, after) = class_letter(pattern, at)?;
-        let (high, after) = if pattern.get(after) == Some(&'-') {
-            class_letter(pattern, after + 1)?
-        } else {
-            (low, after)
-        };
-        hit |= low <= letter && letter <= high;
-        at = after;
-        ranges += 1;
-    }
-}
-
-fn class_letter(pattern: &[char], at: usize) -> Result<(char, usize), Malformed> {
-    match pattern.get(at) {
-        None | Some('-' | ']') => Err(Malformed),
-        Some('\\') => match pattern.get(at + 1) {
-            Some(letter) if at + 2 < pattern.len() => Ok((*letter, at + 2)),
-            _ => Err(Malformed),
-        },
-        Some(letter) if at + 1 < pattern.len() => Ok((*letter, at + 1)),
-        Some(_) => Err(Malformed),
+fn class_letter(rest: &mut Peekable<Chars<'_>>) -> Option<char> {
+    match rest.next()? {
+        '-' | ']' => None,
+        '\\' => rest.next(),
+        letter => Some(letter),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use glob::MatchOptions;
     use proptest::prelude::*;
 
     use super::*;
 
     #[track_caller]
     fn check_match(pattern: &str, name: &str, expected: Option<bool>) {
-        let letters = |text: &str| text.chars().collect::<Vec<_>>();
-        let found = match check(pattern) {
-            Ok(()) => matches(&letters(pattern), &letters(name)).ok(),
-            Err(_) => None,
-        };
+        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+        let found = compile(pattern).map(|pattern| pattern.matches_with(name, options));
         assert_eq!(found, expected, "{pattern} {name}");
     }
 
@@ -236,6 +188,16 @@ mod tests {
     }
 
     #[test]
+    fn the_syntax_of_the_library_has_no_effect() {
+        check_match("[!a]", "!", Some(true));
+        check_match("[!a]", "b", Some(false));
+        check_match("a**b", "axb", Some(true));
+        check_match("**/b", "b", Some(false));
+        check_match("[a\\-c]", "b", Some(false));
+        check_match("[^A-\\]]", "]", Some(false));
+    }
+
+    #[test]
     fn files_are_found_in_any_part_of_the_path() {
         let home = tempfile::tempdir().unwrap();
         for name in ["b/two.tmpl", "a/one.tmpl", "a/other.txt"] {
@@ -259,9 +221,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_pattern_panics(pattern in "[a*?\\[\\]^\\\\/-]{0,12}", name in "[a/-]{0,8}") {
-            let letters = |text: &str| text.chars().collect::<Vec<_>>();
-            let _ = (check(&pattern), matches(&letters(&pattern), &letters(&name)));
+        fn an_escaped_name_matches_itself(name in "[a!*?\\[\\]^\\\\-]{1,8}") {
+            let escaped = String::from_iter(name.chars().flat_map(|letter| ['\\', letter]));
+            let classes = String::from_iter(name.chars().map(|letter| format!("[\\{letter}]")));
+
+            check_match(&escaped, &name, Some(true));
+            check_match(&classes, &name, Some(true));
         }
     }
 }
