@@ -22,7 +22,7 @@
 //! | `client` | the HTTP client |
 //! | `config_reader` | how a block of `alertmanager.yml` is read, and the blocks that several receivers have |
 //! | `message`, `trace` | what templates see; spans |
-//! | `clock`, `glob`, `options`, `version` | for all |
+//! | `clock`, `glob`, `gzip`, `options`, `version` | for all |
 //! | `budget` | the shares of `--memory.limit` |
 
 pub mod access;
@@ -41,6 +41,7 @@ mod exporter;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod glob;
+mod gzip;
 mod health;
 pub mod message;
 pub mod metrics;

@@ -120,7 +120,7 @@ const FLOORS: [(&str, Floors); 3] = [
         NODE,
         &[
             &["budget"],
-            &["clock", "glob", "options", "version"],
+            &["clock", "glob", "gzip", "options", "version"],
             &["message", "trace"],
             &["config_reader"],
             &["client"],

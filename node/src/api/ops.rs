@@ -1,7 +1,5 @@
 //! Operations: health, readiness, reload, metrics, and the page that profilers look for.
 
-use std::io::Write;
-
 use http::{HeaderValue, Response, StatusCode, header};
 use tocsin_service::{
     metrics::Format,
@@ -14,6 +12,7 @@ use super::{
     original, status,
 };
 use crate::app::{App, HttpRequest};
+use crate::gzip;
 use crate::version::BUILD;
 
 /// Liveness: every event loop makes progress.
@@ -85,30 +84,16 @@ pub(super) fn metrics(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
     let names: Vec<&str> = request.query.all("name[]").collect();
     let expiries = app.health.certificate_expiries();
     let body = app.metrics.render(format, &names, &app.engine, expiries, app.health.findings());
-    let zip = text(header::ACCEPT_ENCODING).is_some_and(accepts_gzip);
-    let zipped = zip.then(|| gzip(&body)).flatten();
-    let is_zipped = zipped.is_some();
-    let mut answer = Response::new(Body::full(zipped.unwrap_or(body)));
+    let is_zipped = gzip::is_accepted(&request.head.headers);
+    let body = if is_zipped { gzip::compress(&body, 1) } else { body };
+
+    let mut answer = Response::new(Body::full(body));
     let headers = answer.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
     if is_zipped {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     answer
-}
-
-fn accepts_gzip(accept: &str) -> bool {
-    accept.split(',').any(|coding| {
-        let mut parts = coding.split(';').map(str::trim);
-        parts.next() == Some("gzip") && !parts.any(|part| matches!(part, "q=0" | "q=0.0"))
-    })
-}
-
-fn gzip(text: &[u8]) -> Option<Vec<u8>> {
-    let out = Vec::with_capacity(text.len() / 8);
-    let mut encoder = flate2::write::GzEncoder::new(out, flate2::Compression::fast());
-    encoder.write_all(text).ok()?;
-    encoder.finish().ok()
 }
 
 /// The page at the path of Go's profiler, for tools that look for it; there are no profiles.
@@ -120,17 +105,4 @@ pub(super) fn pprof() -> Response<Body> {
     let html = HeaderValue::from_static("text/html; charset=utf-8");
     answer.headers_mut().insert(header::CONTENT_TYPE, html);
     answer
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn gzip_is_used_only_when_asked_for() {
-        assert!(accepts_gzip("gzip"));
-        assert!(accepts_gzip("br, gzip;q=0.5"));
-        assert!(!accepts_gzip("gzip;q=0"));
-        assert!(!accepts_gzip("br"));
-    }
 }

@@ -1,11 +1,9 @@
 //! OTLP over HTTP and over gRPC, which is a POST by HTTP/2 whose answer ends with trailers.
 
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
@@ -18,6 +16,7 @@ use crate::client::{
 };
 use crate::config::Tracing;
 use crate::config_reader::http::{ProxyConfig, Source};
+use crate::gzip;
 use crate::trace::otlp;
 
 /// Default bound of one attempt.
@@ -91,7 +90,7 @@ impl Exporter {
     pub(super) fn encode(&self, request: &otlp::ExportRequest) -> Bytes {
         let mut message = request.encode_to_vec();
         if self.gzip {
-            message = compress(&message).expect("memory takes everything");
+            message = gzip::compress(&message, 6);
         }
         if !self.is_grpc {
             return message.into();
@@ -179,12 +178,6 @@ fn extra_headers(config: &Tracing) -> Result<HeaderMap, BuildError> {
         }
     }
     Ok(headers)
-}
-
-fn compress(message: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
-    gzip.write_all(message)?;
-    gzip.finish()
 }
 
 /// `grpc-status` and `grpc-message`, in the trailers or, if there is nothing else, in the head.

@@ -7,7 +7,8 @@ use http::{HeaderValue, Response, header};
 use tocsin_service::look::{self, Asset};
 use tocsin_service::web::Body;
 
-use super::frame::{gzip, never_kept};
+use super::frame::never_kept;
+use crate::gzip;
 
 const ICON: &[u8] = include_bytes!("assets/favicon.ico");
 
@@ -54,14 +55,14 @@ pub(crate) struct PackedAsset {
 
 impl From<Asset> for PackedAsset {
     fn from(plain: Asset) -> Self {
-        Self { packed: gzip(plain.text.as_bytes(), 9), plain }
+        Self { packed: gzip::compress(plain.text.as_bytes(), 9).into(), plain }
     }
 }
 
 /// A file that pages load.
 pub(crate) fn asset(name: &str, head: &http::request::Parts) -> Option<Response<Body>> {
     let asset = [&*STYLE, &*SCRIPT].into_iter().find(|asset| asset.plain.name == name)?;
-    let packs = super::frame::accepts_gzip(head);
+    let packs = gzip::is_accepted(&head.headers);
     let body = Body::full(if packs { &asset.packed[..] } else { asset.plain.text.as_bytes() });
 
     let mut answer = Response::new(body);

@@ -1,11 +1,9 @@
 //! The frame of every page: navigation, banners, headers of the answer.
 
-use std::io::Write as _;
 use std::sync::Arc;
 
 use askama::Template;
 use bytes::Bytes;
-use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::rights::Role;
@@ -19,6 +17,7 @@ use super::sse::PageVersions;
 use super::when::When;
 use crate::access::Actor;
 use crate::app::{App, HttpRequest};
+use crate::gzip;
 use crate::health::called;
 
 /// The values that the layout of every page needs.
@@ -162,8 +161,8 @@ pub(crate) fn page_with(
             (StatusCode::INTERNAL_SERVER_ERROR, text)
         }
     };
-    let packs = html.len() > 1024 && accepts_gzip(request.head);
-    let body: Bytes = if packs { gzip(html.as_bytes(), 2) } else { html.into() };
+    let packs = html.len() > 1024 && gzip::is_accepted(&request.head.headers);
+    let body: Bytes = if packs { gzip::compress(html.as_bytes(), 2).into() } else { html.into() };
     let mut answer = Response::new(Body::full(body));
     *answer.status_mut() = status;
     let headers = answer.headers_mut();
@@ -225,20 +224,4 @@ pub(crate) fn never_kept(headers: &mut HeaderMap) {
     headers.insert(header::CACHE_CONTROL, value);
     headers.insert(header::PRAGMA, HeaderValue::from_static("no-cache"));
     headers.insert(header::EXPIRES, HeaderValue::from_static("0"));
-}
-
-pub(crate) fn accepts_gzip(head: &http::request::Parts) -> bool {
-    let value = head.headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
-    value.is_some_and(|value| {
-        value
-            .split(',')
-            .map(str::trim)
-            .any(|one| one == "gzip" || one.starts_with("gzip;q=0.") || one == "gzip;q=1")
-    })
-}
-
-pub(crate) fn gzip(bytes: &[u8], level: u32) -> Bytes {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(bytes.len() / 4), Compression::new(level));
-    let packed = encoder.write_all(bytes).and_then(|()| encoder.finish());
-    packed.expect("memory takes everything").into()
 }
