@@ -1,5 +1,7 @@
 //! The steps that are left to the operator. They are those of docs/getting-started/migrate.md.
 
+use tocsin_service::address;
+
 use super::found::Found;
 use super::shell_word;
 
@@ -93,7 +95,7 @@ pub(super) fn text(found: &Found) -> String {
 /// A port that the packaged unit of a node may not bind.
 fn low_port(flags: &[String]) -> Option<u16> {
     let addresses = flags.iter().filter(|flag| flag.contains(".listen-address="));
-    let mut ports = addresses.filter_map(|flag| flag.rsplit_once(':')?.1.parse().ok());
+    let mut ports = addresses.filter_map(|flag| Some(address::split(flag)?.1));
     ports.find(|port| (1..1024).contains(port))
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use tocsin_lb::config::{BindOptions, Config};
-use tocsin_service::{optional, yaml};
+use tocsin_service::{address, optional, yaml};
 use url::Url;
 
 use super::flags_file::Flag;
@@ -135,8 +135,7 @@ fn balancer_listeners(config: &Config) -> Vec<Listener> {
 impl Listener {
     /// `None` unless the address ends with a port.
     pub(crate) fn at(purpose: Purpose, address: &str, has_tls: bool) -> Option<Self> {
-        let (host, port) = address.rsplit_once(':')?;
-        let host = host.trim_matches(['[', ']']);
+        let (host, port) = address::split(address)?;
         let is_loopback =
             host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
 
@@ -146,14 +145,7 @@ impl Listener {
             host => host.to_owned(),
         };
 
-        Some(Self {
-            purpose,
-            host,
-            port: port.parse().ok()?,
-            is_loopback,
-            prefix: String::new(),
-            has_tls,
-        })
+        Some(Self { purpose, host, port, is_loopback, prefix: String::new(), has_tls })
     }
 
     pub(crate) fn url(&self) -> String {

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tocsin_service::host;
+use tocsin_service::{address, host};
 
 use crate::backend::{Server, ServerTarget};
 use crate::config::AddressFamily;
@@ -63,9 +63,8 @@ impl Resolved {
 /// # Errors
 /// The text has another form, or the name does not resolve in time.
 pub(crate) async fn lookup(text: &str) -> io::Result<Vec<SocketAddr>> {
-    let (name, port) = text.rsplit_once(':').ok_or(io::ErrorKind::InvalidInput)?;
-    let port = port.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
-    host::lookup(name.trim_start_matches('[').trim_end_matches(']'), port).await
+    let (name, port) = address::split(text).ok_or(io::ErrorKind::InvalidInput)?;
+    host::lookup(name, port).await
 }
 
 /// Resolves the name of a server again; without an answer the server keeps its address. `pool` gives

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use tocsin_service::address;
 use tocsin_service::network::Network;
 use tocsin_service::secret::{HIDDEN, Secret};
 use tocsin_service::yaml::{Field, Section, Value};
@@ -105,10 +106,9 @@ impl BindOptions {
 
     /// Whether only this host can connect.
     pub(crate) fn is_loopback(&self) -> bool {
-        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
-        let ip = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+        let host = address::split(&self.address).map_or("", |(host, _)| host);
 
-        host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+        host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
     }
 }
 
@@ -312,8 +312,7 @@ impl BindOptions {
 
 /// Why nothing can be bound to this.
 pub(super) fn no_address(text: &str) -> Option<String> {
-    let good = text.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    (!good).then(|| format!("{text:?} is not an address such as *:9093"))
+    address::split(text).is_none().then(|| format!("{text:?} is not an address such as *:9093"))
 }
 
 impl BasicAuth {

@@ -1,5 +1,7 @@
 //! The URL of the watchdog.
 
+use tocsin_service::address;
+
 /// `HOST:PORT`, path, and whether it is https.
 pub(crate) fn parts(url: &str) -> Option<(String, &str, bool)> {
     let (rest, is_tls) = match (url.strip_prefix("http://"), url.strip_prefix("https://")) {
@@ -12,7 +14,7 @@ pub(crate) fn parts(url: &str) -> Option<(String, &str, bool)> {
     if !legal(host) || !legal(path) || host.contains('@') {
         return None;
     }
-    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let has_port = address::split(host).is_some();
     let port = if is_tls { 443 } else { 80 };
     let host = if has_port { host.to_owned() } else { format!("{host}:{port}") };
     Some((host, path, is_tls))

@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
+use tocsin_service::address;
 use tocsin_service::certificate::{self, Expiry};
 use tocsin_service::optional;
 use tocsin_service::pem::{Pem, PemError};
@@ -212,8 +213,7 @@ impl std::fmt::Debug for TlsClient {
 /// # Errors
 /// [`TlsError`] names the file.
 pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, TlsError> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let host = address::split(address).map_or(address, |(host, _)| host);
     let name = options.server_name.as_deref().unwrap_or(host);
     let name =
         ServerName::try_from(name.to_owned()).map_err(|_| TlsError::Name(name.to_owned()))?;

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use askama::Template;
+use tocsin_service::address::without_port;
 
 use super::request::Request;
 use crate::config::{BindOptions, StatsOptions};
@@ -39,10 +40,7 @@ impl Request<'_> {
 
 /// Where a client that knows the balancer as `host` finds the stats page, if it can reach it.
 fn stats_address(stats: &StatsOptions, host: &str, client: IpAddr) -> Option<String> {
-    let host = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|b| b.is_ascii_digit()) => name,
-        _ => host,
-    };
+    let host = without_port(host);
     let address = |bind: &BindOptions| {
         let (bound, port) = bind.address.rsplit_once(':')?;
         let ip = bound.trim_matches(['[', ']']).parse::<IpAddr>().ok();

@@ -5,6 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 
 use socket2::{Domain, Protocol, Socket, Type};
+use tocsin_service::address;
 
 use crate::config::{BindOptions, Config};
 use crate::error::LbError;
@@ -141,13 +142,12 @@ fn not_here(address: SocketAddr) -> io::Error {
 fn resolve(text: &str) -> io::Result<Vec<SocketAddr>> {
     let bad =
         || io::Error::new(io::ErrorKind::InvalidInput, "not an address of the form HOST:PORT");
-    let (host, port) = text.rsplit_once(':').ok_or_else(bad)?;
-    let port: u16 = port.parse().map_err(|_| bad())?;
+    let (host, port) = address::split(text).ok_or_else(bad)?;
+
     match host {
         "" | "*" => Ok(vec![(Ipv4Addr::UNSPECIFIED, port).into()]),
-        "::" | "[::]" => Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into()]),
+        "::" => Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into()]),
         _ => {
-            let host = host.trim_start_matches('[').trim_end_matches(']');
             let mut addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
             addresses.dedup();
             Ok(addresses)

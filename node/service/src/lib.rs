@@ -1,5 +1,6 @@
 //! What any long-running service needs: YAML, web server, metrics, clock, systemd, the allocator.
 
+pub mod address;
 pub mod capacity;
 pub mod certificate;
 pub mod clock;

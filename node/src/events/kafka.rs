@@ -17,7 +17,7 @@ use rskafka::record::Record;
 use rskafka::{BackoffConfig, BackoffError, ConnectionError};
 use rustls::ClientConfig;
 use tocsin_service::clock::{Clock, SystemClock};
-use tocsin_service::{host, trust};
+use tocsin_service::{address, host, trust};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -369,8 +369,7 @@ fn compression(config: &config::Kafka) -> Compression {
 
 /// Adds Kafka's port to an address without a port.
 fn address(broker: &str) -> String {
-    let port = broker.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    match port {
+    match address::split(broker) {
         _ if broker.parse::<Ipv6Addr>().is_ok() => format!("[{broker}]:9092"),
         Some(_) => broker.to_owned(),
         None => format!("{broker}:9092"),

@@ -5,6 +5,7 @@
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header, request};
 use tocsin_go::regex::Regex;
+use tocsin_service::address::without_port;
 use tocsin_service::web::Body;
 use tokio::time::Instant;
 use tracing::warn;
@@ -76,9 +77,7 @@ pub(super) fn warn_of_pattern(options: &Options) {
 
 /// Compares hosts, without the port if the flag has none.
 fn is_host(allowed: &str, host: &str) -> bool {
-    let bare = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|b| b.is_ascii_digit()));
-    allowed.eq_ignore_ascii_case(host)
-        || bare.is_some_and(|(name, _)| allowed.eq_ignore_ascii_case(name))
+    allowed.eq_ignore_ascii_case(host) || allowed.eq_ignore_ascii_case(without_port(host))
 }
 
 fn text(head: &request::Parts, name: HeaderName) -> &str {

@@ -1,6 +1,7 @@
 //! Requests to the stats listener.
 
 use pingora_core::protocols::http::v1::server::HttpSession;
+use tocsin_service::address::without_port;
 
 use crate::config::StatsOptions;
 
@@ -48,15 +49,7 @@ pub(super) fn depth(target: &str) -> usize {
 /// Whether `Host` names the listener; a port does not matter.
 pub(super) fn is_known_host(hosts: &[String], given: &[u8]) -> bool {
     let given = String::from_utf8_lossy(given);
-    hosts.is_empty() || hosts.iter().any(|known| known.eq_ignore_ascii_case(host_name(&given)))
-}
-
-/// The value of a `Host` header without its port.
-pub(super) fn host_name(host: &str) -> &str {
-    match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    }
+    hosts.is_empty() || hosts.iter().any(|known| known.eq_ignore_ascii_case(without_port(&given)))
 }
 
 /// The target with the page's own path in place of an alias; modifiers stay.

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
+use tocsin_service::address;
 use tocsin_service::health::Member;
 
 use super::form::Forms;
-use super::request::host_name;
 use crate::findings::{ObservedBackend, members};
 
 /// `host` is the `Host` header of the visitor's request.
@@ -32,7 +32,7 @@ fn frontend_url(forms: &Forms<'_>, backend: &str, host: &str) -> Option<String> 
         .options
         .bind
         .iter()
-        .find_map(|bind| Some((bind, bind.address.rsplit_once(':')?.1.parse::<u16>().ok()?)))?;
+        .find_map(|bind| Some((bind, address::split(&bind.address)?.1)))?;
 
     // A certificate rarely names an IP address.
     let has_tls = bind.tls.is_some() || frontend.options.tls.is_some();
@@ -40,7 +40,7 @@ fn frontend_url(forms: &Forms<'_>, backend: &str, host: &str) -> Option<String> 
     let authority = match bind.address.parse::<SocketAddr>() {
         Ok(address) if shows_address && !address.ip().is_unspecified() => address.to_string(),
         _ if host.is_empty() => return None,
-        _ => format!("{}:{port}", host_name(host)),
+        _ => format!("{}:{port}", address::without_port(host)),
     };
 
     let scheme = if has_tls { "https" } else { "http" };

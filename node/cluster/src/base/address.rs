@@ -4,26 +4,18 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use tocsin_service::host;
+use tocsin_service::{address, host};
 use tokio::time::timeout;
 
 /// The SHA-256 of a node's certificate. It identifies a process whatever its address, because a
 /// node without certificate files makes a key at each start.
 pub(crate) type CertificateDigest = [u8; 32];
 
-/// Host and port of `host:port`; the host may be empty.
-pub(crate) fn split(text: &str) -> Option<(&str, u16)> {
-    let (host, port) = text.rsplit_once(':')?;
-    let port = port.parse().ok()?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    Some((host, port))
-}
-
 /// All addresses of `host:port`.
 /// # Errors
 /// When the name does not resolve in time.
 pub(crate) async fn resolve(text: &str, bound: Duration) -> io::Result<Vec<SocketAddr>> {
-    let (host, port) = split(text).ok_or(io::ErrorKind::InvalidInput)?;
+    let (host, port) = address::split(text).ok_or(io::ErrorKind::InvalidInput)?;
     let host = if host.is_empty() { "0.0.0.0" } else { host };
     resolve_host(host, port, bound).await
 }
@@ -76,15 +68,6 @@ pub(crate) fn is_public(ip: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn hosts_and_ports_are_split() {
-        assert_eq!(split("a.example:9094"), Some(("a.example", 9094)));
-        assert_eq!(split(":9094"), Some(("", 9094)));
-        assert_eq!(split("[::1]:1"), Some(("::1", 1)));
-        assert_eq!(split("a.example"), None);
-        assert_eq!(split("a:x"), None);
-    }
 
     #[test]
     fn private_networks_are_not_public() {

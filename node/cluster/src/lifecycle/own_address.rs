@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use tocsin_service::address::split;
 use tracing::{info, warn};
 
 use crate::base::address;
@@ -51,7 +52,7 @@ pub(super) async fn follow(core: &Core) {
 
 /// The host that was given; `None` if it is left open.
 fn host(core: &Core) -> Option<&str> {
-    let (host, _) = address::split(&core.options.advertise)?;
+    let (host, _) = split(&core.options.advertise)?;
     let is_open =
         host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
     (!is_open).then_some(host)

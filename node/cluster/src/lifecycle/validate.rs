@@ -1,6 +1,7 @@
 //! What a start requires of the options. Opens no port and no storage.
 
-use crate::base::address;
+use tocsin_service::address;
+
 use crate::base::error::ClusterError;
 use crate::base::options::{Options, Trust};
 use crate::wire::tls::Tls;
