@@ -81,7 +81,7 @@ fn supply_chain_is_the_registry_and_locked() {
 }
 
 /// Libraries that are there in two versions, with what keeps the old one. A new pair needs a line here.
-const TWICE: [&str; 18] = [
+const TWICE: [&str; 19] = [
     "base64",         // rsasl through rskafka, sfv through pingora-core
     "cpufeatures",    // rsasl through rskafka
     "crypto-common",  // the same
@@ -90,7 +90,8 @@ const TWICE: [&str; 18] = [
     "nom",            // x509-parser and lettre
     "openssl-probe",  // rustls-native-certs; no OpenSSL
     "r-efi",          // not on Linux
-    "rand",           // pingora-core and chitchat
+    "rand",           // pingora-core, chitchat and opentelemetry_sdk
+    "rand_chacha",    // the same
     "rand_core",      // the same
     "syn",            // derive macros at build time
     "synstructure",   // the same

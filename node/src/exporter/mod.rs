@@ -8,13 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use opentelemetry::KeyValue;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::SpanData;
 use tocsin_service::clock::Clock;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::client::{self, BuildError, report};
 use crate::config::Tracing;
-use crate::trace::otlp;
 use crate::trace::sink::{Queue, QueueItem, Sink};
 use transport::Exporter;
 
@@ -81,10 +85,10 @@ async fn run(mut queue: Queue, exporter: Exporter) {
     }
 }
 
-async fn send(exporter: &Exporter, spans: Vec<otlp::SpanData>) {
+async fn send(exporter: &Exporter, spans: Vec<SpanData>) {
     let count = spans.len();
     let deadline = Instant::now() + EXPORT_TIMEOUT;
-    let message = exporter.encode(&otlp::request(spans));
+    let message = exporter.encode(&request(spans));
     let mut wait = RETRY;
     loop {
         let Err(error) = exporter.send(message.clone()).await else {
@@ -109,6 +113,26 @@ async fn send(exporter: &Exporter, spans: Vec<otlp::SpanData>) {
         tokio::time::sleep(pause).await;
         wait = wait.mul_f64(1.5);
     }
+}
+
+/// The message of one export: spans and the service that made them.
+fn request(spans: Vec<SpanData>) -> ExportTraceServiceRequest {
+    let resource = Resource::builder_empty().with_attributes([
+        KeyValue::new("service.name", "alertmanager"),
+        KeyValue::new("service.version", crate::version::VERSION),
+        KeyValue::new("telemetry.sdk.name", "tocsin"),
+        KeyValue::new("telemetry.sdk.language", "rust"),
+        KeyValue::new("telemetry.sdk.version", env!("CARGO_PKG_VERSION")),
+    ]);
+    let mut resource_spans = group_spans_by_resource_and_scope(spans, &(&resource.build()).into());
+
+    // The optional flags are left out, and only a span that has failed carries a status.
+    let scopes = resource_spans.iter_mut().flat_map(|resource| &mut resource.scope_spans);
+    for span in scopes.flat_map(|scope| &mut scope.spans) {
+        span.flags = 0;
+        span.status.take_if(|status| status.code == 0);
+    }
+    ExportTraceServiceRequest { resource_spans }
 }
 
 #[cfg(test)]

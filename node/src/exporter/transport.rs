@@ -6,6 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::{BodyExt as _, Full};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use prost::Message as _;
 use tracing::warn;
 
@@ -17,7 +20,6 @@ use crate::client::{
 use crate::config::Tracing;
 use crate::config_reader::http::{ProxyConfig, Source};
 use crate::gzip;
-use crate::trace::otlp;
 
 /// Default bound of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,7 +89,7 @@ impl Exporter {
     }
 
     /// The body of a request.
-    pub(super) fn encode(&self, request: &otlp::ExportRequest) -> Bytes {
+    pub(super) fn encode(&self, request: &ExportTraceServiceRequest) -> Bytes {
         let mut message = request.encode_to_vec();
         if self.gzip {
             message = gzip::compress(&message, 6);
@@ -191,7 +193,7 @@ fn grpc_outcome(headers: &HeaderMap) -> Option<(u32, String)> {
 /// Logs spans that the collector refused in an export that it accepted.
 fn complain(answer: &[u8]) {
     let partly =
-        otlp::ExportResponse::decode(answer).ok().and_then(|answer| answer.partial_success);
+        ExportTraceServiceResponse::decode(answer).ok().and_then(|answer| answer.partial_success);
     if let Some(part) = partly.filter(|part| part.rejected_spans > 0) {
         let (spans, why) = (part.rejected_spans, part.error_message.as_str());
         warn!(component = "tracing", spans, why, "the trace collector rejected some spans");

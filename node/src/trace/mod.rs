@@ -1,20 +1,22 @@
 //! Spans of requests to the node, of flushes of groups with their stages, and of requests to receivers. Names and attributes are
 //! upstream's. `exporter` sends them.
 //!
-//! The current span is a task-local value, so that no function passes it on. Without a `tracing` block there are no spans, and
-//! creating one costs a look at that value. The messages of OTLP are few and small, so no framework is used.
+//! The current span is a task-local value, so that no function passes it on. Without a `tracing`
+//! block there are no spans, and creating one costs a look at that value.
 
-mod context;
-pub(crate) mod otlp;
+mod attribute;
+mod headers;
 pub(crate) mod sink;
 
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::Either;
-use http::{HeaderMap, HeaderValue, request};
+use http::{HeaderMap, request};
+use opentelemetry::trace::{Span as _, SpanBuilder, Status, TraceContextExt as _};
+use opentelemetry::{Context, KeyValue};
 
-use context::TraceContext;
-pub(crate) use otlp::Value;
+use attribute::Attribute;
+pub(crate) use opentelemetry::trace::SpanKind as Kind;
 pub(crate) use sink::Sink;
 
 tokio::task_local! {
@@ -25,20 +27,9 @@ tokio::task_local! {
 #[derive(Clone)]
 struct Current {
     sink: Arc<Sink>,
-    context: TraceContext,
+    context: Context,
     /// The integration that is notified, which names the spans of requests to it.
     integration: &'static str,
-}
-
-/// The kind of a span, with the number of OTLP.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Work inside this process.
-    Internal = 1,
-    /// A request that came in.
-    Server = 2,
-    /// A request that goes out.
-    Client = 3,
 }
 
 /// A span, which ends when it is dropped. Without tracing it is empty.
@@ -47,21 +38,23 @@ pub(crate) struct Span(Option<Box<Open>>);
 
 struct Open {
     current: Current,
-    span: otlp::SpanData,
+    span: opentelemetry_sdk::trace::Span,
     failure: OnceLock<String>,
 }
 
 impl Span {
     /// The first span of a trace, kept with the configured probability.
     pub(crate) fn root(sink: Option<&Arc<Sink>>, name: &str) -> Self {
-        Self::begin(sink, name, Kind::Internal, || None)
+        sink.map_or_else(Self::default, |sink| {
+            Self::begin(sink, Context::new(), name, Kind::Internal)
+        })
     }
 
     /// The span of a received request; part of the sender's trace if its headers name one.
     pub(crate) fn server(sink: Option<&Arc<Sink>>, head: &request::Parts) -> Self {
         let Some(sink) = sink else { return Self(None) };
         let name = format!("{} {}", head.method, head.uri.path());
-        let mut span = Self::begin(Some(sink), &name, Kind::Server, || read(&head.headers));
+        let mut span = Self::begin(sink, headers::read(&head.headers), &name, Kind::Server);
         span.set("http.request.method", head.method.as_str());
         span.set("url.path", head.uri.path());
         let text = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
@@ -90,40 +83,19 @@ impl Span {
         span
     }
 
-    fn begin(
-        sink: Option<&Arc<Sink>>,
-        name: &str,
-        kind: Kind,
-        parent: impl FnOnce() -> Option<TraceContext>,
-    ) -> Self {
-        let Some(sink) = sink else { return Self(None) };
-        let (context, parent) = match parent() {
-            Some(parent) => (parent.child(), parent.span.to_vec()),
-            None => (TraceContext::root(sink.fraction()), Vec::new()),
-        };
-        let current = Current { sink: Arc::clone(sink), context, integration: "" };
-        Self::open(current, parent, name, kind)
+    fn begin(sink: &Arc<Sink>, context: Context, name: &str, kind: Kind) -> Self {
+        Self::below(&Current { sink: Arc::clone(sink), context, integration: "" }, name, kind)
     }
 
     fn below(parent: &Current, name: &str, kind: Kind) -> Self {
-        let current = Current { context: parent.context.child(), ..parent.clone() };
-        Self::open(current, parent.context.span.to_vec(), name, kind)
-    }
+        let span = SpanBuilder::from_name(name.to_owned())
+            .with_kind(kind)
+            .with_start_time(parent.sink.now())
+            .start_with_context(&parent.sink.tracer, &parent.context);
 
-    fn open(current: Current, parent_span_id: Vec<u8>, name: &str, kind: Kind) -> Self {
-        let mut span = otlp::SpanData::default();
-        if current.context.sampled {
-            span = otlp::SpanData {
-                trace_id: current.context.trace.to_vec(),
-                span_id: current.context.span.to_vec(),
-                trace_state: current.context.state.as_deref().unwrap_or_default().to_owned(),
-                parent_span_id,
-                name: name.to_owned(),
-                kind: kind as i32,
-                start_time_unix_nano: current.sink.now(),
-                ..span
-            };
-        }
+        // The context names the span without owning it, so that the span ends with this value.
+        let context = Context::new().with_remote_span_context(span.span_context().clone());
+        let current = Current { context, ..parent.clone() };
         Self(Some(Box::new(Open { current, span, failure: OnceLock::new() })))
     }
 
@@ -133,15 +105,15 @@ impl Span {
     }
 
     /// The span with an attribute.
-    pub(crate) fn with(mut self, key: &'static str, value: impl Into<Value>) -> Self {
+    pub(crate) fn with(mut self, key: &'static str, value: impl Attribute) -> Self {
         self.set(key, value);
         self
     }
 
     /// Adds an attribute.
-    pub(crate) fn set(&mut self, key: &'static str, value: impl Into<Value>) {
-        if let Some(open) = self.0.as_mut().filter(|open| open.current.context.sampled) {
-            open.span.attributes.push(otlp::attribute(key, value));
+    pub(crate) fn set(&mut self, key: &'static str, value: impl Attribute) {
+        if let Some(open) = self.0.as_mut().filter(|open| open.span.is_recording()) {
+            open.span.set_attribute(KeyValue::new(key, value.into_value()));
         }
     }
 
@@ -170,33 +142,17 @@ impl Span {
 
     /// Adds `traceparent` and `tracestate` to a request.
     pub(crate) fn inject(&self, headers: &mut HeaderMap) {
-        let Some(Open { current, .. }) = self.0.as_deref() else { return };
-        if let Ok(value) = HeaderValue::try_from(current.context.to_string()) {
-            headers.insert(PARENT, value);
-        }
-        let state = current.context.state.as_deref();
-        if let Some(value) = state.and_then(|state| HeaderValue::from_str(state).ok()) {
-            headers.insert(STATE, value);
+        if let Some(open) = &self.0 {
+            headers::write(&open.current.context, headers);
         }
     }
 }
 
 impl Drop for Open {
     fn drop(&mut self) {
-        if self.current.context.sampled {
-            let mut span = std::mem::take(&mut self.span);
-            span.status =
-                self.failure.take().map(|message| otlp::Status { message, code: otlp::ERROR });
-            span.end_time_unix_nano = self.current.sink.now();
-            self.current.sink.push(span);
+        if let Some(why) = self.failure.take() {
+            self.span.set_status(Status::error(why));
         }
+        self.span.end_with_timestamp(self.current.sink.now());
     }
-}
-
-const PARENT: &str = "traceparent";
-const STATE: &str = "tracestate";
-
-fn read(headers: &HeaderMap) -> Option<TraceContext> {
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    TraceContext::parse(text(PARENT)?, text(STATE))
 }
