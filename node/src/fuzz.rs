@@ -31,15 +31,14 @@ pub fn config(text: &str) -> Option<Config> {
 
 /// Reads what a POST of alerts brings, in both versions of the API.
 pub fn alerts(data: &[u8]) {
-    let text = api::json_text(data);
-    for labels in api::alerts_of(&text) {
+    for labels in api::alerts_of(data) {
         assert_eq!(labels.fingerprint().0, fnv(&labels), "{labels:?}");
     }
 }
 
 /// Reads what a POST of a silence brings, in both versions of the API.
 pub fn silence(data: &[u8]) {
-    api::silence_of(&api::json_text(data));
+    api::silence_of(data);
 }
 
 /// Whether a link is one, and when a moment is.

@@ -13,7 +13,6 @@ mod context;
 pub(crate) mod doctor;
 mod failure;
 mod fields;
-mod json;
 mod line;
 mod local;
 mod moment;

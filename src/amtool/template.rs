@@ -3,15 +3,14 @@
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
-use serde::Deserialize;
+use tocsin_core::label::Labels;
+use tocsin_go::go_struct;
 use tocsin_node::message::{Alert, AlertStatus, Data, Kv, Situation, Templates};
 
 use super::cli::{Kind, RenderFlags};
 use super::context::Context;
 use super::failure::{Failure, reason};
-use super::json;
 use super::moment::Moment;
-use super::wire::Pairs;
 
 /// Runs it.
 pub(super) fn run(flags: &RenderFlags, context: &Context<'_>) -> Result<(), Failure> {
@@ -28,42 +27,38 @@ pub(super) fn run(flags: &RenderFlags, context: &Context<'_>) -> Result<(), Fail
     context.console.print_document(&rendered.map_err(Failure::why)?)
 }
 
-/// The body of a webhook, or a part of one.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Body {
-    receiver: String,
-    status: String,
-    alerts: Vec<BodyAlert>,
-    #[serde(rename = "notification_reason")]
-    reason: String,
-    group_labels: Pairs,
-    common_labels: Pairs,
-    common_annotations: Pairs,
-    route_labels: Pairs,
-    #[serde(rename = "externalURL")]
-    external_url: String,
-    #[serde(rename = "acknowledgeURL")]
-    acknowledge_url: String,
+go_struct! {
+    /// The body of a webhook, or a part of one.
+    struct Body {
+        "receiver" => receiver: String,
+        "status" => status: String,
+        "alerts" => alerts: Vec<BodyAlert>,
+        "notification_reason" => reason: String,
+        "groupLabels" => group_labels: Labels,
+        "commonLabels" => common_labels: Labels,
+        "commonAnnotations" => common_annotations: Labels,
+        "routeLabels" => route_labels: Labels,
+        "externalURL" => external_url: String,
+        "acknowledgeURL" => acknowledge_url: String,
+    }
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct BodyAlert {
-    status: String,
-    labels: Pairs,
-    annotations: Pairs,
-    starts_at: Option<Moment>,
-    ends_at: Option<Moment>,
-    #[serde(rename = "generatorURL")]
-    generator_url: String,
-    fingerprint: String,
+go_struct! {
+    struct BodyAlert {
+        "status" => status: String,
+        "labels" => labels: Labels,
+        "annotations" => annotations: Labels,
+        "startsAt" => starts_at: Option<Moment>,
+        "endsAt" => ends_at: Option<Moment>,
+        "generatorURL" => generator_url: String,
+        "fingerprint" => fingerprint: String,
+    }
 }
 
 fn read(file: &Path) -> Result<Data, Failure> {
     let name = file.display();
     let text = std::fs::read(file).map_err(|error| format!("open {name}: {}", reason(&error)))?;
-    let body: Body = json::read(&text).map_err(|error| format!("{name}: {error}"))?;
+    let body: Body = serde_json::from_slice(&text).map_err(|error| format!("{name}: {error}"))?;
     Ok(Data {
         receiver: body.receiver.into(),
         status: status(body.status),
@@ -92,8 +87,8 @@ fn alert(body: BodyAlert) -> Alert {
     }
 }
 
-fn kv(pairs: Pairs) -> Kv {
-    pairs.into_iter().collect()
+fn kv(labels: Labels) -> Kv {
+    labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 fn status(text: String) -> AlertStatus {

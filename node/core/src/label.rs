@@ -1,6 +1,7 @@
 //! Label sets: the identity of an alert, a group, a route's labels. Knows no alert.
 
 mod hash;
+mod json;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

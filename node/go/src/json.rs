@@ -44,23 +44,6 @@ const NO_LITERAL: ByteSet = {
 /// `<`, `>`, `&`, and what may begin U+2028 or U+2029: Go escapes them, too.
 const MARKUP: &[u8] = b"<>&\xe2";
 
-/// The index of the first quote, backslash or control character; the length when there is none. For readers, whose text goes on beyond it.
-/// Written so that the compiler tests sixteen bytes at once.
-pub fn literal_length(bytes: &[u8]) -> usize {
-    let (chunks, rest) = bytes.as_chunks::<16>();
-    for (at, chunk) in chunks.iter().enumerate() {
-        let mut marks = [0; 16];
-        for (mark, byte) in marks.iter_mut().zip(chunk) {
-            *mark = if is_no_literal(*byte) { u8::MAX } else { 0 };
-        }
-        let marks = u128::from_le_bytes(marks);
-        if marks != 0 {
-            return at * 16 + marks.trailing_zeros() as usize / 8;
-        }
-    }
-    chunks.len() * 16 + NO_LITERAL.first_in(rest)
-}
-
 /// Whether a text needs no escapes.
 pub fn is_plain(text: &str) -> bool {
     plain_length(text.as_bytes()) == text.len()
@@ -224,20 +207,8 @@ mod tests {
             for place in 0..=length {
                 let text =
                     Vec::from_iter((0..length).map(|at| if at == place { b'"' } else { b'a' }));
-                assert_eq!(literal_length(&text), place, "of {length}");
                 assert_eq!(plain_length(&text), place, "of {length}");
             }
-        }
-    }
-
-    #[test]
-    fn each_byte_at_each_place_ends_a_literal_or_not() {
-        for (byte, place) in (0..=u8::MAX).flat_map(|byte| (0..40).map(move |place| (byte, place)))
-        {
-            let mut text = [b'a'; 40];
-            text[place] = byte;
-            let ends = byte < b' ' || byte == b'"' || byte == b'\\';
-            assert_eq!(literal_length(&text), if ends { place } else { 40 }, "{byte}");
         }
     }
 
@@ -290,7 +261,6 @@ mod tests {
         ) {
             let expected = bytes.iter().position(|byte| is_marked(*byte)).unwrap_or(bytes.len());
             prop_assert_eq!(plain_length(&bytes), expected);
-            prop_assert_eq!(literal_length(&bytes), NO_LITERAL.first_in(&bytes));
         }
     }
 }

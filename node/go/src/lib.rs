@@ -5,4 +5,5 @@ pub mod float;
 pub mod json;
 pub mod quote;
 pub mod regex;
+pub mod unmarshal;
 pub mod zone;

@@ -39,7 +39,7 @@ pub(super) async fn post(
 ) -> Result<Response<Body>, ApiError> {
     let bytes = read_body(app, body).await?;
     refuse_abandoned(app, request.peer).await?;
-    let mut inputs = read_alerts(&super::json::text(&bytes))?;
+    let mut inputs = read_alerts(&bytes)?;
     let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
     let posted = arrival::store(app, request, ApiVersion::V2, inputs).await;

@@ -4,8 +4,6 @@ use http::{HeaderValue, Response, StatusCode, header};
 use tocsin_go::json;
 use tocsin_service::web::{Body, BodyError};
 
-use super::json::JsonError;
-
 /// An error answer. The text is for the client; a cause that it should not see is logged where the error is made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ApiError {
@@ -54,7 +52,7 @@ impl ApiError {
     }
 
     /// A body of API v2 that is not the expected JSON.
-    pub(super) fn parsing(body: &str, error: &JsonError) -> Self {
+    pub(super) fn parsing(body: &str, error: &serde_json::Error) -> Self {
         Self::framework(400, format!("parsing {body} body from \"\" failed, because {error}"))
     }
 

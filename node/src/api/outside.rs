@@ -3,14 +3,13 @@
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::NameRule;
 use tocsin_core::silence::SilenceInput;
+use tocsin_core::time;
 
 use super::error::ApiError;
-use super::{json, times, uri, v1, wire};
-
-pub(crate) use json::text as json_text;
+use super::{times, uri, v1, wire};
 
 /// The label sets that either version of the API reads out of the text.
-pub(crate) fn alerts_of(text: &str) -> Vec<Labels> {
+pub(crate) fn alerts_of(text: &[u8]) -> Vec<Labels> {
     let mut inputs = wire::read_alerts(text).unwrap_or_default();
     for names in [NameRule::Utf8, NameRule::Classic] {
         inputs.extend(v1::read_alerts(text, names).unwrap_or_default());
@@ -19,9 +18,9 @@ pub(crate) fn alerts_of(text: &str) -> Vec<Labels> {
 }
 
 /// Reads a silence in both versions of the API.
-pub(crate) fn silence_of(text: &str) {
+pub(crate) fn silence_of(text: &[u8]) {
     // Only that it returns matters.
-    let _ = (wire::read_silence(text), json::read(text, v1::read_silence));
+    let _ = (wire::read_silence(text), v1::read_silence(text));
 }
 
 /// Reads a silence as API v2 does.
@@ -29,7 +28,7 @@ pub(crate) fn silence_of(text: &str) {
 /// # Errors
 /// What is wrong with it.
 pub(crate) fn silence_input(text: &str) -> Result<SilenceInput, String> {
-    wire::read_silence(text).map_err(|error| match error {
+    wire::read_silence(text.as_bytes()).map_err(|error| match error {
         ApiError::Framework { message, .. } => message,
         ApiError::Said { text, .. } => text,
         _ => "the silence cannot be parsed".to_owned(),
@@ -39,11 +38,15 @@ pub(crate) fn silence_input(text: &str) -> Result<SilenceInput, String> {
 /// Reads the text as a link and as a time, which must be the same after it was printed.
 pub(crate) fn link_and_moment(text: &str) {
     let _is_link = uri::is_request_uri(text);
-    if let Ok(Some(at)) = times::parse_v1(text) {
+    if let Ok(Some(at)) = time::parse_rfc3339(text) {
         let mut printed = Vec::new();
         times::push_nanos(&mut printed, at);
         let again = std::str::from_utf8(&printed).unwrap_or_default().trim_matches('"');
-        assert_eq!(times::parse_v1(again).ok().flatten(), Some(at), "{text:?} prints as {again}");
+        assert_eq!(
+            time::parse_rfc3339(again).ok().flatten(),
+            Some(at),
+            "{text:?} prints as {again}"
+        );
     }
-    let _ = times::parse_v2(text);
+    let _ = time::parse_api_time(text);
 }

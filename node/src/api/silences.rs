@@ -121,7 +121,7 @@ pub(super) async fn post(
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
     let bytes = read_body(app, body).await?;
-    let mut input = read_silence(&super::json::text(&bytes))?;
+    let mut input = read_silence(&bytes)?;
     check_times(&input, request.now).map_err(ApiError::bad)?;
     complete(app, request, &mut input);
     let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;

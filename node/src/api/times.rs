@@ -1,44 +1,37 @@
 //! Timestamps in JSON: every form that upstream's API reads, and the two that it prints.
 
 use jiff::Timestamp;
+use serde::{Deserialize, Deserializer, de};
 use tocsin_core::time::{self, Offset, OffsetTime};
-use tocsin_go::quote::quoted_bytes;
+use tocsin_go::quote::quoted;
+use tocsin_go::unmarshal::Text;
 
-use super::json::JsonError;
+/// A time in any of upstream's layouts. The empty text is 1970.
+pub(super) type TimeV2 = PostedTime<false>;
+/// A time in RFC 3339.
+pub(super) type TimeV1 = PostedTime<true>;
 
-/// A timestamp that could not be read, with the form tried last.
-fn bad_time(text: &str, form: &str) -> JsonError {
-    let quoted = quoted_bytes(text);
-    JsonError::Value(format!(
-        "parsing time {quoted} as {form:?}: cannot parse {quoted} as \"2006\""
-    ))
-}
+/// A time that a client has sent. Go's zero time is `None`.
+#[derive(Clone, Copy)]
+pub(super) struct PostedTime<const IS_STRICT: bool>(Option<OffsetTime>);
 
-/// Reads a timestamp of API v2. Go's zero time is `None`; the empty text is 1970.
-///
-/// # Errors
-/// With Go's message about the form that it tries last.
-pub(super) fn parse_v2(text: &str) -> Result<Option<OffsetTime>, JsonError> {
-    time::parse_api_time(text).map_err(|_| bad_time(text, "2006-01-02 15:04:05"))
-}
+impl<'de, const IS_STRICT: bool> Deserialize<'de> for PostedTime<IS_STRICT> {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        let Text(text) = Text::deserialize(json)?;
+        let time = if IS_STRICT { time::parse_rfc3339(&text) } else { time::parse_api_time(&text) };
 
-/// Reads a timestamp of API v1: RFC 3339 alone.
-///
-/// # Errors
-/// With Go's message.
-pub(super) fn parse_v1(text: &str) -> Result<Option<OffsetTime>, JsonError> {
-    time::parse_rfc3339(text).map_err(|_| {
-        let quoted = quoted_bytes(&format!("\"{text}\""));
-        let form = r#""\"2006-01-02T15:04:05Z07:00\"""#;
-        let rest = quoted_bytes(&format!("{text}\""));
-        JsonError::Value(format!(
-            "parsing time {quoted} as {form}: cannot parse {rest} as \"2006\""
-        ))
-    })
+        time.map(Self).map_err(|_| {
+            let text = quoted(&text);
+            de::Error::custom(format!("{text} is not a time such as 2027-01-05T10:00:00Z"))
+        })
+    }
 }
 
 /// The moment and the offset of a time that may not have been sent.
-pub(super) fn parts(sent: Option<OffsetTime>) -> (Option<Timestamp>, Offset) {
+pub(super) fn parts<const IS_STRICT: bool>(
+    sent: Option<PostedTime<IS_STRICT>>,
+) -> (Option<Timestamp>, Offset) {
+    let sent = sent.and_then(|PostedTime(time)| time);
     (sent.map(|time| time.at), sent.map(|time| time.offset).unwrap_or_default())
 }
 
@@ -59,6 +52,7 @@ pub(super) fn push_nanos(out: &mut Vec<u8>, time: impl Into<OffsetTime>) {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use tocsin_core::time::{parse_api_time as parse_v2, parse_rfc3339 as parse_v1};
 
     use super::*;
 
@@ -91,9 +85,6 @@ mod tests {
         for text in ["2026-11-22 10:00:00Z", "2026-11-22T10:00:00Zx", "2026-1-2", "+026-11-22"] {
             check(text, None);
         }
-        let complaint = "parsing time \"yesterday\" as \"2006-01-02 15:04:05\": \
-            cannot parse \"yesterday\" as \"2006\"";
-        assert_eq!(parse_v2("yesterday").unwrap_err().to_string(), complaint);
         assert!(parse_v1("2026-11-22").is_err());
         assert!(parse_v1("2026-11-22T10:00:00+0200").is_err());
         assert!(parse_v1("2026-11-22T10:00:00+02:00").is_ok());

@@ -1,21 +1,22 @@
 //! API v1 as Alertmanager 0.26 served it, for old scripts and dashboards.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::{
     alert::AlertInput,
     label::{Labels, Lookup},
-    matcher::{MatchOp, Matcher, NameRule, parse_matchers},
-    silence::{InvalidSilence, RawMatcher, Silence, SilenceInput},
-    time::Offset,
+    matcher::{Matcher, NameRule, parse_matchers},
+    silence::{InvalidSilence, Silence, SilenceInput},
 };
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_go::quote::quoted;
 use tocsin_go::regex::Regex;
+use tocsin_go::unmarshal;
 use tocsin_service::web::Body;
 
 use super::list::{elements, streamed};
@@ -26,13 +27,11 @@ use super::{
     },
     arrival,
     error::{ApiError, json_response, plain_response},
-    filter, json,
-    json::{JsonError, JsonReader},
-    original,
+    filter, original,
+    posted::{Bounded, PostedAlert, PostedSilence},
     silences::{invalid, push_logins, sort},
     status::{push_field, push_peers, push_version},
-    times,
-    wire::{add, field, read_labels},
+    times::{self, TimeV1},
 };
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AlertQuery, AlertView, ApiVersion, SilenceError};
@@ -71,12 +70,8 @@ fn success(data: Option<Vec<u8>>) -> Response<Body> {
     json_response(StatusCode::OK, body)
 }
 
-fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ApiError> {
-    let text = super::json::text(bytes);
-    if JsonReader::new(&text).is_empty() {
-        return Err(ApiError::BadData("EOF".to_owned()));
-    }
-    Ok(text)
+fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    unmarshal::first(body).map_err(|error| ApiError::BadData(error.to_string()))
 }
 
 /// Configuration, version and cluster, the latter both as `clusterStatus`, as 0.26 had it, and as `cluster`.
@@ -197,10 +192,9 @@ pub(super) async fn post_alerts(
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
     let bytes = read_body(app, body).await?;
-    let text = text(&bytes)?;
     refuse_abandoned(app, request.peer).await?;
     let names = app.engine.matcher_mode().names();
-    let mut inputs = read_alerts(&text, names)?;
+    let mut inputs = read_alerts(&bytes, names)?;
     let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
     let posted = arrival::store(app, request, ApiVersion::V1, inputs).await;
@@ -219,71 +213,17 @@ pub(super) async fn post_alerts(
 /// Reads the alerts of a post.
 ///
 /// # Errors
-/// Upstream's message about the first mistake; no alert of the post is stored then.
-pub(super) fn read_alerts(text: &str, names: NameRule) -> Result<Vec<AlertInput>, ApiError> {
-    let mut posted = Ok(Vec::new());
-    json::read(text, |reader| {
-        reader.array("Go value of type []*types.Alert", |reader| {
-            let input = read_alert(reader, names)?;
-            add(&mut posted, |_| Ok(input));
-            Ok(())
-        })
+/// The first mistake. No alert of the post is stored then.
+pub(super) fn read_alerts(body: &[u8], names: NameRule) -> Result<Vec<AlertInput>, ApiError> {
+    read::<Bounded<PostedAlert<TimeV1>>>(body)?.checked(|_, alert| {
+        let input = AlertInput::from(alert);
+        let pairs = || input.labels.iter().chain(input.annotations.iter());
+
+        if let Some((name, _)) = pairs().find(|(name, _)| !names.allows(name)) {
+            return Err(ApiError::BadData(format!("{} is not a valid label name", quoted(name))));
+        }
+        Ok(input)
     })
-    .map_err(|error| ApiError::BadData(error.to_string()))?;
-    posted
-}
-
-fn read_alert(reader: &mut JsonReader<'_>, names: NameRule) -> Result<AlertInput, JsonError> {
-    const NAMES: [&str; 5] = ["labels", "annotations", "startsAt", "endsAt", "generatorURL"];
-    let mut input = AlertInput::default();
-    reader.object("Go value of type types.Alert", |reader, name| {
-        match field(&name, &NAMES) {
-            Some("labels") => {
-                input.labels = read_checked_labels(
-                    reader,
-                    names,
-                    "Go struct field Alert.labels of type model.LabelSet",
-                )?;
-            }
-            Some("annotations") => {
-                input.annotations = read_checked_labels(
-                    reader,
-                    names,
-                    "Go struct field Alert.annotations of type model.LabelSet",
-                )?;
-            }
-            Some("startsAt") => {
-                (input.starts_at, input.offsets.start) = read_time(reader)?;
-            }
-            Some("endsAt") => (input.ends_at, input.offsets.end) = read_time(reader)?,
-            Some(_) => {
-                const WANT: &str = "Go struct field Alert.generatorURL of type string";
-                input.generator_url = reader.string(WANT)?.unwrap_or_default().into();
-            }
-            None => reader.skip()?,
-        }
-        Ok(())
-    })?;
-    Ok(input)
-}
-
-fn read_checked_labels(
-    reader: &mut JsonReader<'_>,
-    names: NameRule,
-    want: &'static str,
-) -> Result<Labels, JsonError> {
-    let labels = read_labels(reader, want, want)?.unwrap_or_default();
-    match labels.iter().find(|(name, _)| !names.allows(name)) {
-        Some((name, _)) => {
-            Err(JsonError::Value(format!("{} is not a valid label name", quoted(name))))
-        }
-        None => Ok(labels),
-    }
-}
-
-fn read_time(reader: &mut JsonReader<'_>) -> Result<(Option<Timestamp>, Offset), JsonError> {
-    let text = reader.string("Go value of type time.Time")?;
-    Ok(times::parts(text.map(|text| times::parse_v1(&text)).transpose()?.flatten()))
 }
 
 /// Lists silences, filtered as alerts are: by the values of their matchers.
@@ -369,10 +309,7 @@ pub(super) async fn post_silence(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
-    let bytes = read_body(app, body).await?;
-    let text = text(&bytes)?;
-    let input = json::read(&text, read_silence);
-    let mut input = input.map_err(|error| ApiError::BadData(error.to_string()))?;
+    let mut input = read_silence(&read_body(app, body).await?)?;
     if input.starts_at.is_some() && input.starts_at == input.ends_at {
         return Err(ApiError::BadData("start time must not be equal to end time".to_owned()));
     }
@@ -399,51 +336,19 @@ fn refusal(error: SilenceError) -> ApiError {
     }
 }
 
-pub(super) fn read_silence(reader: &mut JsonReader<'_>) -> Result<SilenceInput, JsonError> {
-    const NAMES: [&str; 6] = ["id", "matchers", "startsAt", "endsAt", "createdBy", "comment"];
-    let mut input = SilenceInput::default();
-    reader.object("Go value of type types.Silence", |reader, name| {
-        const WANT: &str = "Go struct field Silence.id of type string";
-        match field(&name, &NAMES) {
-            Some("id") => input.id = reader.string(WANT)?.unwrap_or_default().into(),
-            Some("createdBy") => input.created_by = reader.string(WANT)?.unwrap_or_default().into(),
-            Some("comment") => input.comment = reader.string(WANT)?.unwrap_or_default().into(),
-            Some("startsAt") => input.starts_at = read_time(reader)?.0,
-            Some("endsAt") => input.ends_at = read_time(reader)?.0,
-            Some(_) => {
-                let mut matchers = Vec::new();
-                reader.array(
-                    "Go struct field Silence.matchers of type labels.Matchers",
-                    |reader| {
-                        matchers.push(read_matcher(reader)?);
-                        Ok(())
-                    },
-                )?;
-                input.matcher_sets = vec![matchers];
-            }
-            None => reader.skip()?,
-        }
-        Ok(())
-    })?;
-    Ok(input)
-}
+pub(super) fn read_silence(body: &[u8]) -> Result<SilenceInput, ApiError> {
+    let posted: PostedSilence<TimeV1> = read(body)?;
+    let matchers = posted.matchers.into_iter().flat_map(|Bounded(matchers)| matchers);
 
-fn read_matcher(reader: &mut JsonReader<'_>) -> Result<RawMatcher, JsonError> {
-    const WANT: &str = "Go struct field apiV1Matcher.matchers of type string";
-    let (mut name_text, mut value) = (Cow::default(), Cow::default());
-    let (mut is_regex, mut is_equal) = (false, true);
-    reader.object("Go value of type labels.apiV1Matcher", |reader, name| {
-        match field(&name, &["name", "value", "isRegex", "isEqual"]) {
-            Some("name") => name_text = reader.string(WANT)?.unwrap_or_default(),
-            Some("value") => value = reader.string(WANT)?.unwrap_or_default(),
-            Some("isRegex") => is_regex = reader.boolean(WANT)?.unwrap_or(false),
-            Some(_) => is_equal = reader.boolean(WANT)?.unwrap_or(true),
-            None => reader.skip()?,
-        }
-        Ok(())
-    })?;
-    let op = MatchOp::from_flags(is_equal, is_regex);
-    Ok(RawMatcher { name: name_text.into(), op, value: value.into() })
+    Ok(SilenceInput {
+        id: posted.id.into(),
+        matcher_sets: vec![matchers.map(Into::into).collect()],
+        starts_at: times::parts(posted.starts_at).0,
+        ends_at: times::parts(posted.ends_at).0,
+        created_by: posted.created_by.unwrap_or_default().into(),
+        comment: posted.comment.unwrap_or_default().into(),
+        ..SilenceInput::default()
+    })
 }
 
 pub(super) fn silence(app: &App, id: &str, now: Timestamp) -> Result<Response<Body>, ApiError> {

@@ -477,6 +477,16 @@ enum Difference {
     OtherSites,
     /// Of several alerts that inhibit one, 0.25 names any; ours the one that ends last.
     InhibitingAlert,
+    /// The words about a body that cannot be read are those of the JSON library.
+    JsonWords,
+}
+
+const UNREADABLE: &str = "unreadable JSON";
+
+/// Whether either server has refused a body's syntax, or the type of one of its values.
+fn is_about_json(body: &str) -> bool {
+    let of_go = ["cannot unmarshal", "invalid character", "parsing time", "EOF"];
+    body.contains(" at line ") || of_go.iter().any(|words| body.contains(words))
 }
 
 /// The parts of an answer that are compared, and which known differences were taken out of it.
@@ -512,6 +522,10 @@ fn comparable(
     if status == 400 && asked.path.contains("filter=") {
         seen.insert(Difference::MatcherWords);
         body = "bad matcher".to_owned();
+    }
+    if status == 400 && is_about_json(&body) {
+        seen.insert(Difference::JsonWords);
+        body = UNREADABLE.to_owned();
     }
     if status == 405
         && let Some((start, rest)) = body.split_once('[')
@@ -672,6 +686,10 @@ const ROWS: &str = include_str!("../golden/api_rows.txt");
 
 /// Why a request was refused, shortened.
 fn reason(answer: &Answer, ids: &[String]) -> String {
+    if is_about_json(&answer.body) {
+        return UNREADABLE.to_owned();
+    }
+
     let json = serde_json::from_str(&answer.body).unwrap_or(Value::Null);
     let text = match &json {
         Value::Object(fields) => fields.get("message").or(fields.get("error")),

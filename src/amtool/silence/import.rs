@@ -4,26 +4,16 @@ use std::io::{IsTerminal as _, Read as _};
 use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
-use serde::Deserialize;
 use serde::de::IgnoredAny;
-use tocsin_node::exported_silences;
+use tocsin_node::{exported_silences, posted};
 use tocsin_service::yaml;
 
 use crate::amtool::cli::SilenceImportFlags;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::{Failure, reason};
-use crate::amtool::json;
-use crate::amtool::wire::{PostedSilence, Stored, Terms};
-
-/// A silence of the file; what the server alone decides is passed over.
-#[derive(Debug, Deserialize)]
-struct Kept {
-    #[serde(default)]
-    id: String,
-    #[serde(flatten)]
-    terms: Terms,
-}
+use crate::amtool::moment::Moment;
+use crate::amtool::wire::{PostedSilence, Stored, Terms, WireMatcher};
 
 /// Runs it; a silence that fails does not keep the others.
 pub(in crate::amtool) async fn run(
@@ -77,12 +67,40 @@ fn read(file: Option<&Path>) -> Result<String, Failure> {
         .map_err(|error| format!("read {name}: {}", reason(&error)).into())
 }
 
+/// The ID and the terms of one silence of the file.
+fn read_silence(text: &str) -> Result<(String, Terms), String> {
+    let silence: posted::PostedSilence<Moment> =
+        serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let missing = |name| format!("missing field `{name}`");
+
+    let matchers = silence.matchers.ok_or_else(|| missing("matchers"))?.0;
+    if let Some(name) = matchers.iter().find_map(posted::PostedMatcher::missing) {
+        return Err(missing(name));
+    }
+    let matcher = |one: posted::PostedMatcher| WireMatcher {
+        is_equal: one.is_equal.unwrap_or(true),
+        is_regex: one.is_regex.unwrap_or_default(),
+        name: one.name.unwrap_or_default(),
+        value: one.value.unwrap_or_default(),
+    };
+
+    let annotations = silence.annotations.iter();
+    let terms = Terms {
+        annotations: annotations.map(|(name, value)| (name.into(), value.into())).collect(),
+        comment: silence.comment.ok_or_else(|| missing("comment"))?,
+        created_by: silence.created_by.ok_or_else(|| missing("createdBy"))?,
+        ends_at: silence.ends_at.ok_or_else(|| missing("endsAt"))?,
+        matchers: matchers.into_iter().map(matcher).collect(),
+        starts_at: silence.starts_at.ok_or_else(|| missing("startsAt"))?,
+    };
+    Ok((silence.id, terms))
+}
+
 /// Posts one and tells its id; with an id that the server does not know it is a new one.
 async fn post(text: &str, force: bool, client: &Client) -> Result<String, Failure> {
     let failure =
         |id: &str, why: String| Failure::Why(format!("Error adding silence id='{id}': {why}"));
-    let Kept { id, terms } =
-        json::read(text.as_bytes()).map_err(|error| failure("", error.to_string()))?;
+    let (id, terms) = read_silence(text).map_err(|why| failure("", why))?;
     let stored = async {
         let is_known = !force && is_uuid(&id) && {
             let path = format!("/silence/{id}");
@@ -152,7 +170,7 @@ mod tests {
         let text = r#"{"id":null,"annotations":null,"Comment":"c","CreatedBy":"ann","createdBy":"bob",
             "startsAt":"2026-11-22T10:00:00Z","endsAt":"2026-11-22T11:00:00Z",
             "matchers":[{"Name":"a","value":"x","value":"b","isRegex":false,"isEqual":null}]}"#;
-        let Kept { id, terms } = json::read(text.as_bytes()).unwrap();
+        let (id, terms) = read_silence(text).unwrap();
         assert_eq!((&*id, &*terms.comment, &*terms.created_by), ("", "c", "bob"));
         assert_eq!(terms.matchers[0].to_string(), r#"a="b""#);
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use tocsin_core::label::Labels;
 use tocsin_core::time;
 use tocsin_service::yaml;
@@ -14,7 +14,6 @@ use tocsin_service::yaml;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::{Failure, reason};
-use crate::amtool::wire::Pairs;
 
 const FILE_MAX_BYTES: u64 = 1 << 30;
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -33,7 +32,7 @@ pub(super) struct KnownAlerts {
 
 #[derive(Deserialize, Serialize)]
 pub(super) struct KnownAlert {
-    #[serde(deserialize_with = "read_labels", serialize_with = "write_labels")]
+    #[serde(serialize_with = "write_labels")]
     pub(super) labels: Labels,
     /// How often the alert began to fire in the last week; 0 if that is unknown.
     #[serde(default)]
@@ -133,10 +132,6 @@ fn distinct(alerts: Vec<KnownAlert>) -> Vec<KnownAlert> {
     let mut alerts = Vec::from_iter(counts.into_iter().map(alert));
     alerts.sort_unstable_by(|one, other| one.labels.iter().cmp(other.labels.iter()));
     alerts
-}
-
-fn read_labels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Labels, D::Error> {
-    Ok(Pairs::deserialize(deserializer)?.into_iter().collect())
 }
 
 fn write_labels<S: Serializer>(labels: &Labels, serializer: S) -> Result<S::Ok, S::Error> {
