@@ -69,7 +69,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-pub use api::{exported_silences, for_all_versions, posted};
+pub use api::{exported_silences, for_all_versions, posted, shapes};
 use clock::ClusterClock;
 use engine::{Engine, Handle, Tables};
 pub use error::NodeError;

@@ -10,10 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tocsin_node::client::{self, Answer, Request, SendError, report};
 use tocsin_node::config_reader::http::{self as http_config, Auth, HttpConfig, Source};
+use tocsin_node::shapes::Status;
 use url::{Position, Url};
 
 use super::failure::Failure;
-use super::wire::Status;
 
 /// Where a server listens unless it is told otherwise; Debian's amtool asks there too.
 const DEFAULT_SERVER: &str = "localhost:9093";

@@ -6,6 +6,7 @@ pub(super) mod forget;
 use std::cell::RefCell;
 use std::net::IpAddr;
 
+use tocsin_node::shapes::{Cluster, Peer, Status};
 use tocsin_service::health::Report;
 use tocsin_service::terminal::printable;
 
@@ -14,7 +15,7 @@ use super::context::Context;
 use super::failure::Failure;
 use super::table::{Style, Table};
 use super::watch;
-use super::wire::{Cluster, Peer, Status, go_json};
+use crate::amtool::fields::go_json;
 
 /// Runs it.
 pub(super) async fn run(flags: &WatchFlags, context: &Context<'_>) -> Result<(), Failure> {

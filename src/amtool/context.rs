@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use tocsin_core::matcher::Mode;
 use tocsin_node::options::{Features, TeamFlags};
+use tocsin_node::shapes::{Moment, Status};
 use tocsin_service::clock::{Clock as _, SystemClock};
 
 use super::cli::{COMPATIBLE, Global, Output};
@@ -10,8 +11,6 @@ use super::client::Client;
 use super::console::Console;
 use super::failure::Failure;
 use super::local;
-use super::moment::Moment;
-use super::wire::Status;
 use crate::logging::{self, Format, Threshold};
 
 /// One run of the tool.

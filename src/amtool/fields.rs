@@ -1,13 +1,15 @@
 //! Words that are matchers, labels or annotations, and how they look in tables.
 
+use serde::Serialize;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Parsed, parse_matcher, parse_matchers};
+use tocsin_go::json::encoded;
 use tocsin_go::quote::quoted;
 use tocsin_node::config_reader::log_matchers;
+use tocsin_node::shapes::Pairs;
 use tracing::debug;
 
 use super::context::Context;
 use super::failure::Failure;
-use super::wire::Pairs;
 
 /// The words, where a first one that is no matcher is the name of an alert.
 pub(super) fn with_alert_name(words: Vec<String>, context: &Context<'_>) -> Vec<String> {
@@ -92,4 +94,9 @@ pub(super) fn shown(pairs: &Pairs) -> String {
     let pairs: Vec<String> =
         pairs.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
     pairs.join(" ")
+}
+
+/// JSON in one line, as Go writes it.
+pub(super) fn go_json(value: &impl Serialize) -> Result<String, serde_json::Error> {
+    Ok(String::from_utf8_lossy(&encoded(value)?).into_owned())
 }

@@ -15,13 +15,11 @@ mod failure;
 mod fields;
 mod line;
 mod local;
-mod moment;
 mod settings;
 mod silence;
 mod table;
 mod template;
 mod watch;
-mod wire;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

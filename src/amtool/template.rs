@@ -6,11 +6,11 @@ use jiff::{SignedDuration, Timestamp};
 use tocsin_core::label::Labels;
 use tocsin_go::go_struct;
 use tocsin_node::message::{Alert, AlertStatus, Data, Kv, Situation, Templates};
+use tocsin_node::shapes::Moment;
 
 use super::cli::{Kind, RenderFlags};
 use super::context::Context;
 use super::failure::{Failure, reason};
-use super::moment::Moment;
 
 /// Runs it.
 pub(super) fn run(flags: &RenderFlags, context: &Context<'_>) -> Result<(), Failure> {

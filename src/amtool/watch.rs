@@ -1,9 +1,10 @@
 //! `--watch`: the same question again and again, for what people would write a loop.
 
+use tocsin_node::shapes::Moment;
+
 use super::cli::WatchFlags;
 use super::context::Context;
 use super::failure::Failure;
-use super::moment::Moment;
 use super::table::printable_with_styles;
 
 /// To the first line of a terminal, whose screen is made empty; what has scrolled out of it stays.

@@ -169,6 +169,13 @@ pub fn encoded(value: &impl Serialize) -> serde_json::Result<Vec<u8>> {
     Ok(out)
 }
 
+/// Appends a value as [`encoded`] writes it, without the line feed.
+/// # Panics
+/// If the value has a map whose keys are not strings.
+pub fn push_value(out: &mut Vec<u8>, value: &impl Serialize) {
+    value.serialize(&mut Serializer::with_formatter(out, Encoder)).expect("all keys are strings");
+}
+
 struct Encoder;
 
 impl Formatter for Encoder {

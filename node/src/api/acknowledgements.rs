@@ -5,22 +5,22 @@ use std::collections::HashSet;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
 use tocsin_core::ownership::AckRequest;
 use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, Silence};
 use tocsin_core::time;
-use tocsin_go::json::{push, push_labels, push_string};
+use tocsin_go::json::push_value;
 use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
-use super::alerts::{mark_degraded, push_fingerprint};
+use super::alerts::mark_degraded;
 use super::error::ApiError;
 use super::filter::matchers;
 use super::list::array;
-use super::silences::{push_logins, refusal, status_of};
-use super::times::push_millis;
+use super::shapes::{Logins, Moment, Pairs, pairs};
+use super::silences::{refusal, status_of};
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AckResults, AcknowledgedAlert, AlertQuery, Handle};
 
@@ -183,10 +183,8 @@ fn results_response(results: AckResults) -> Result<Response<Body>, ApiError> {
     let AckResults { accepted, degraded, .. } = results;
     let mut answer = array(accepted.len(), move |out, at| {
         let (effect, silence) = &accepted[at];
-        push_fields(out, &silence.acknowledged_labels().unwrap_or_default(), silence);
-        push(out, ",\"result\":");
-        push_string(out, effect.as_str());
-        out.push(b'}');
+        let labels = silence.acknowledged_labels().unwrap_or_default();
+        push_value(out, &ShownAck { result: Some(effect.as_str()), ..shown(&labels, silence) });
     });
     mark_degraded(&mut answer, degraded);
     Ok(answer)
@@ -195,31 +193,41 @@ fn results_response(results: AckResults) -> Result<Response<Body>, ApiError> {
 fn listed(found: Vec<AcknowledgedAlert>) -> Response<Body> {
     array(found.len(), move |out, at| {
         let one = &found[at];
-        push_fields(out, &one.labels, &one.silence);
-        if let Some(resolved_at) = one.resolved_at {
-            push(out, ",\"resolvedAt\":");
-            push_millis(out, resolved_at);
-        }
-        out.push(b'}');
+        let resolved_at = one.resolved_at.map(Into::into);
+        push_value(out, &ShownAck { resolved_at, ..shown(&one.labels, &one.silence) });
     })
 }
 
-/// Appends an acknowledgement without its closing brace.
-fn push_fields(out: &mut Vec<u8>, labels: &Labels, silence: &Silence) {
-    push(out, "{\"fingerprint\":");
-    push_fingerprint(out, labels.fingerprint());
-    push(out, ",\"labels\":");
-    push_labels(out, labels.iter());
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ShownAck<'a> {
+    fingerprint: String,
+    labels: Pairs,
+    created_by: &'a str,
+    #[serde(flatten)]
+    logins: Logins,
+    comment: &'a str,
+    starts_at: Moment,
+    ends_at: Moment,
+    #[serde(rename = "silenceID")]
+    silence_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resolved_at: Option<Moment>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<&'a str>,
+}
 
-    push(out, ",\"createdBy\":");
-    push_string(out, &silence.created_by);
-    push_logins(out, silence);
-    push(out, ",\"comment\":");
-    push_string(out, silence.reason());
-    push(out, ",\"startsAt\":");
-    push_millis(out, silence.starts_at);
-    push(out, ",\"endsAt\":");
-    push_millis(out, silence.ends_at);
-    push(out, ",\"silenceID\":");
-    push_string(out, &silence.id);
+fn shown<'a>(labels: &Labels, silence: &'a Silence) -> ShownAck<'a> {
+    ShownAck {
+        fingerprint: labels.fingerprint().to_string(),
+        labels: pairs(labels),
+        created_by: &silence.created_by,
+        logins: (&silence.logins).into(),
+        comment: silence.reason(),
+        starts_at: silence.starts_at.into(),
+        ends_at: silence.ends_at.into(),
+        silence_id: &silence.id,
+        resolved_at: None,
+        result: None,
+    }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use tocsin_core::{alert::AlertInput, label::Fingerprint, rights::Role};
-use tocsin_go::json::{push, push_array, push_string};
+use tocsin_go::json::{push, push_array, push_string, push_value};
 use tocsin_service::{
     web::{Body, Peer},
     wire,
@@ -18,12 +18,13 @@ use super::{
     error::ApiError,
     filter::{alert_query, matchers},
     list::{array, streamed},
+    shapes::Upcoming,
     times,
     wire::read_alerts,
 };
 use crate::access::Actor;
 use crate::app::{App, HttpRequest, Query, RecentStall};
-use crate::engine::{AlertQuery, AlertView, ApiVersion, Posted, UpcomingNotification};
+use crate::engine::{AlertQuery, AlertView, ApiVersion, Posted};
 
 /// Bodies above this are answered 413.
 const BODY_MAX_BYTES: usize = 64 << 20;
@@ -159,19 +160,17 @@ pub(super) fn upcoming(app: &App, query: &Query<'_>) -> Result<Response<Body>, A
         matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let alerts = app.engine.find_alerts(&AlertQuery { matchers, ..AlertQuery::default() });
     let found = app.engine.upcoming(&alerts);
-    Ok(array(found.len(), move |out, at| push_upcoming(out, &found[at])))
-}
 
-fn push_upcoming(out: &mut Vec<u8>, one: &UpcomingNotification) {
-    push(out, "{\"at\":");
-    times::push_millis(out, one.at);
-    push(out, ",\"fingerprint\":");
-    push_string(out, &one.alert.to_string());
-    push(out, ",\"groupKey\":");
-    push_string(out, &one.group_key);
-    push(out, ",\"receiver\":");
-    push_string(out, &one.receiver);
-    out.push(b'}');
+    Ok(array(found.len(), move |out, at| {
+        let one = &found[at];
+        let upcoming = Upcoming {
+            at: one.at.into(),
+            fingerprint: one.alert.to_string(),
+            group_key: one.group_key.to_string(),
+            receiver: one.receiver.to_string(),
+        };
+        push_value(out, &upcoming);
+    }))
 }
 
 /// A list of alerts, written in chunks; alerts that have ended by then are left out.

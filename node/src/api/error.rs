@@ -1,6 +1,7 @@
 //! Errors of the API, with upstream's codes, messages and JSON.
 
 use http::{HeaderValue, Response, StatusCode, header};
+use serde::Serialize;
 use tocsin_go::json;
 use tocsin_service::web::{Body, BodyError};
 
@@ -112,6 +113,15 @@ fn v1_response(status: StatusCode, kind: &str, text: &str) -> Response<Body> {
     let text = json::string(text);
     let body = format!("{{\"status\":\"error\",\"errorType\":\"{kind}\",\"error\":{text}}}");
     json_response(status, body)
+}
+
+/// Status 200 with this value, as Go's encoder writes it.
+pub(super) fn value_response(value: &impl Serialize) -> Response<Body> {
+    let mut body = Vec::new();
+    json::push_value(&mut body, value);
+    body.push(b'\n');
+
+    json_response(StatusCode::OK, body)
 }
 
 pub(super) fn json_response(status: StatusCode, body: impl Into<bytes::Bytes>) -> Response<Body> {

@@ -1,19 +1,20 @@
 //! `/api/v2/history`, Tocsin's own: the last notifications of each group and their results, what happened to each alert,
 //! and the report of the noisiest.
 
-use http::{HeaderValue, Response, StatusCode, header};
+use http::{HeaderValue, Response, header};
 use jiff::Timestamp;
 use tocsin_core::history::{Attempt, History, Outcome};
 use tocsin_core::log_key::LogKey;
 use tocsin_core::report::{ReportRow, Tally};
 use tocsin_core::timeline::{EventKind, Notification};
-use tocsin_go::json::{push, push_array, push_labels, push_string};
+use tocsin_go::json::push_value;
 use tocsin_service::web::Body;
 
-use super::error::{ApiError, json_response};
+use super::error::{ApiError, value_response};
+use super::filter::matchers;
 use super::list::{array, slow_array};
 use super::outages::Format;
-use super::{filter::matchers, times::push_millis};
+use super::shapes::{self, pairs};
 use crate::app::{App, Query};
 use crate::engine::{AlertTimeline, LoggedMessage, TimelineCandidate};
 
@@ -28,7 +29,7 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
         if let Some(parts) = LogKey::read(&key).filter(passes)
             && let Some(history) = engine.history().by_text(&key)
         {
-            push_row(out, &parts, &history);
+            push_value(out, &attempts(&parts, &history));
         }
     }))
 }
@@ -42,8 +43,8 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
     let engine = app.engine.clone();
     let now = engine.now();
     Ok(array(keys.len(), move |out, at| {
-        if let Some(timeline) = engine.timeline(&keys[at]) {
-            push_timeline(out, &timeline, now);
+        if let Some(stored) = engine.timeline(&keys[at]) {
+            push_value(out, &timeline(&stored, now));
         }
     }))
 }
@@ -75,10 +76,7 @@ pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
         return Ok(answer);
     }
 
-    let mut out = Vec::new();
-    push_array(&mut out, report.rows().into_iter().take(limit), push_report_row);
-    out.push(b'\n');
-    Ok(json_response(StatusCode::OK, out))
+    Ok(value_response(&Vec::from_iter(report.rows().into_iter().take(limit).map(report_row))))
 }
 
 fn limit(query: &Query<'_>) -> Result<usize, ApiError> {
@@ -91,113 +89,87 @@ pub(super) fn number(query: &Query<'_>, name: &str) -> Result<Option<usize>, Api
     (!text.is_empty()).then(|| text.parse().map_err(error)).transpose()
 }
 
-fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
+fn report_row(row: &ReportRow) -> shapes::ReportRow {
     let Tally { fired, firing, notified, taken } = row.tally;
-    let (alerts, seconds) = (row.alerts, firing.as_secs());
-    push(
-        out,
-        &format!("{{\"alerts\":{alerts},\"fired\":{fired},\"firingSeconds\":{seconds},\"labels\":"),
-    );
-    push_labels(out, row.labels.iter());
 
-    for (name, median) in [
-        ("medianAcknowledgeSeconds", row.time_to_acknowledge()),
-        ("medianResolveSeconds", row.time_to_resolve()),
-    ] {
-        if let Some(median) = median {
-            push(out, &format!(",\"{name}\":{}", median.as_secs()));
-        }
+    shapes::ReportRow {
+        alerts: row.alerts.into(),
+        fired: fired.into(),
+        firing_seconds: firing.as_secs(),
+        labels: pairs(&row.labels),
+        median_acknowledge_seconds: row.time_to_acknowledge().map(|median| median.as_secs()),
+        median_resolve_seconds: row.time_to_resolve().map(|median| median.as_secs()),
+        messages: row.messages(),
+        notifications: notified.into(),
+        receivers: row.receivers.iter().map(ToString::to_string).collect(),
+        taken: taken.into(),
     }
-
-    push(out, &format!(",\"messages\":{}", row.messages()));
-    push(out, &format!(",\"notifications\":{notified},\"receivers\":"));
-    push_array(out, &row.receivers, |out, name| push_string(out, name));
-    push(out, &format!(",\"taken\":{taken}}}"));
 }
 
-fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline, now: Timestamp) {
-    push(out, "{\"events\":");
-    let events = timeline.timeline.events().iter().zip(timeline.timeline.lines(&timeline.receiver));
-    push_array(out, events, |out, (event, line)| {
-        push(out, "{\"at\":");
-        push_millis(out, line.at);
-        if line.is_expiry {
-            push(out, ",\"expired\":true");
-        }
-        push_kind(out, &event.kind);
-        push(out, ",\"text\":");
-        push_string(out, &line.to_string());
-        out.push(b'}');
+fn timeline(stored: &AlertTimeline, now: Timestamp) -> shapes::Timeline {
+    let events = stored.timeline.events().iter().zip(stored.timeline.lines(&stored.receiver));
+    let events = events.map(|(event, line)| {
+        let (kind, message) = kind(&event.kind);
+        let text = line.to_string();
+        shapes::TimelineEvent { at: line.at.into(), expired: line.is_expiry, kind, message, text }
     });
-    push(out, ",\"fingerprint\":");
-    push_string(out, &timeline.labels.fingerprint().to_string());
-    push(out, &format!(",\"fired\":{}", timeline.timeline.week(now, false).fired));
-    push(out, ",\"groupKey\":");
-    push_string(out, &timeline.group_key);
-    push(out, ",\"labels\":");
-    push_labels(out, timeline.labels.iter());
-    push(out, ",\"receiver\":");
-    push_string(out, &timeline.receiver);
-    out.push(b'}');
+
+    shapes::Timeline {
+        events: events.collect(),
+        fingerprint: stored.labels.fingerprint().to_string(),
+        fired: stored.timeline.week(now, false).fired.into(),
+        group_key: stored.group_key.to_string(),
+        labels: pairs(&stored.labels),
+        receiver: stored.receiver.to_string(),
+    }
 }
 
-fn push_kind(out: &mut Vec<u8>, kind: &EventKind) {
-    let name = match kind {
-        EventKind::Fired => "fired",
-        EventKind::Ended(_) => "ended",
-        EventKind::Muted(_) => "muted",
-        EventKind::Unmuted { .. } => "unmuted",
-        EventKind::Notified(_) => "message",
-    };
-    push(out, &format!(",\"kind\":\"{name}\""));
-
-    let EventKind::Notified(Notification { recipient, outcome, resolved }) = kind else { return };
-    if let Some(fallback) = &recipient.fallback {
-        push(out, ",\"fallback\":");
-        push_string(out, fallback);
+fn kind(kind: &EventKind) -> (shapes::EventKind, Option<shapes::MessageEvent>) {
+    match kind {
+        EventKind::Fired => (shapes::EventKind::Fired, None),
+        EventKind::Ended(_) => (shapes::EventKind::Ended, None),
+        EventKind::Muted(_) => (shapes::EventKind::Muted, None),
+        EventKind::Unmuted { .. } => (shapes::EventKind::Unmuted, None),
+        EventKind::Notified(Notification { recipient, outcome, resolved }) => {
+            let message = shapes::MessageEvent {
+                fallback: recipient.fallback.as_deref().map(Into::into),
+                integration: recipient.integration.to_string(),
+                outcome: *outcome,
+                resolved: *resolved,
+            };
+            (shapes::EventKind::Message, Some(message))
+        }
     }
-    push(out, ",\"integration\":");
-    push_string(out, &recipient.integration);
-    push(out, &format!(",\"outcome\":{},\"resolved\":{resolved}", serde_json::json!(outcome)));
 }
 
-fn push_row(out: &mut Vec<u8>, parts: &LogKey<'_>, history: &History) {
-    push(out, "{\"attempts\":");
-    push_array(out, history.iter(), push_attempt);
-    if history.dropped() != 0 {
-        push(out, &format!(",\"dropped\":{}", history.dropped()));
+fn attempts(parts: &LogKey<'_>, history: &History) -> shapes::History {
+    shapes::History {
+        attempts: history.iter().map(attempt).collect(),
+        dropped: history.dropped(),
+        failing_since: history.failing_since().map(Into::into),
+        group_key: parts.group_key.to_owned(),
+        index: parts.index,
+        integration: parts.integration.to_owned(),
+        labels: pairs(&parts.labels),
+        receiver: parts.receiver.to_owned(),
     }
-    if let Some(since) = history.failing_since() {
-        push(out, ",\"failingSince\":");
-        push_millis(out, since);
-    }
-    push(out, ",\"groupKey\":");
-    push_string(out, parts.group_key);
-    push(out, &format!(",\"index\":{},\"integration\":", parts.index));
-    push_string(out, parts.integration);
-    push(out, ",\"labels\":");
-    push_labels(out, parts.labels.iter());
-    push(out, ",\"receiver\":");
-    push_string(out, parts.receiver);
-    out.push(b'}');
 }
 
-fn push_attempt(out: &mut Vec<u8>, attempt: &Attempt) {
+fn attempt(attempt: &Attempt) -> shapes::Attempt {
     let result = match attempt.outcome {
         Outcome::Sent => "sent",
         Outcome::Retried => "retried",
         Outcome::Failed | Outcome::Dropped => "failed",
     };
-    push(out, "{\"at\":");
-    push_millis(out, attempt.at);
-    if attempt.is_dry_run() {
-        push(out, ",\"dryRun\":true");
+
+    shapes::Attempt {
+        at: attempt.at.into(),
+        is_dry_run: attempt.is_dry_run(),
+        firing: attempt.firing,
+        node: attempt.node.to_string(),
+        reason: attempt.reason.as_str().to_owned(),
+        resolved: attempt.resolved,
+        result: result.to_owned(),
+        text: attempt.text.to_string(),
     }
-    push(out, &format!(",\"firing\":{},\"node\":", attempt.firing));
-    push_string(out, &attempt.node);
-    push(out, ",\"reason\":");
-    push_string(out, attempt.reason.as_str());
-    push(out, &format!(",\"resolved\":{},\"result\":\"{result}\",\"text\":", attempt.resolved));
-    push_string(out, &attempt.text);
-    out.push(b'}');
 }

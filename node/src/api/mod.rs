@@ -21,6 +21,7 @@ mod preview;
 mod receivers;
 mod reload;
 mod routes;
+pub mod shapes;
 mod silences;
 mod status;
 mod times;

@@ -1,6 +1,6 @@
 //! The configuration in effect as clients get it: YAML that older versions can read, and JSON for API v1.
 
-use tocsin_go::json::{push, push_array, push_string};
+use serde_json::{Value, json};
 use tocsin_service::wire;
 use tocsin_service::yaml::{self, Kind, Node, Resolved};
 
@@ -51,40 +51,26 @@ fn leave_out(lines: &mut [&str], at: usize, count: usize) {
 }
 
 /// The YAML as JSON; an empty object if it cannot be read.
-pub(super) fn json(original: &str) -> Vec<u8> {
-    let mut out = Vec::with_capacity(original.len());
-    match yaml::parse(original, "configuration") {
-        Ok(document) if document.root().is_some() => {
-            document.root().into_iter().for_each(|root| push_node(&mut out, root));
-        }
-        _ => push(&mut out, "{}"),
-    }
-    out
+pub(super) fn json(original: &str) -> Value {
+    let document = yaml::parse(original, "configuration").ok();
+
+    document.and_then(|document| document.root().map(value_of)).unwrap_or_else(|| json!({}))
 }
 
-fn push_node(out: &mut Vec<u8>, node: &Node) {
+fn value_of(node: &Node) -> Value {
     match node.kind() {
         Kind::Scalar(scalar) => match scalar.resolve() {
-            Resolved::Null => push(out, "null"),
-            Resolved::Bool(value) => push(out, if value { "true" } else { "false" }),
-            Resolved::Int(value) => push(out, &value.to_string()),
-            Resolved::Unsigned(value) => push(out, &value.to_string()),
-            Resolved::Float(value) if value.is_finite() => push(out, &value.to_string()),
-            Resolved::Float(_) => push_string(out, scalar.text()),
-            Resolved::Text(text) => push_string(out, &text),
+            Resolved::Null => Value::Null,
+            Resolved::Bool(value) => value.into(),
+            Resolved::Int(value) => value.into(),
+            Resolved::Unsigned(value) => value.into(),
+            Resolved::Float(value) if value.is_finite() => value.into(),
+            Resolved::Float(_) => scalar.text().into(),
+            Resolved::Text(text) => text.into(),
         },
-        Kind::List(items) => push_array(out, items.iter(), push_node),
+        Kind::List(items) => items.iter().map(value_of).collect(),
         Kind::Map(entries) => {
-            out.push(b'{');
-            for (index, entry) in entries.iter().enumerate() {
-                if index > 0 {
-                    out.push(b',');
-                }
-                push_string(out, entry.key.text());
-                out.push(b':');
-                push_node(out, &entry.value);
-            }
-            out.push(b'}');
+            entries.iter().map(|entry| (entry.key.text(), value_of(&entry.value))).collect()
         }
     }
 }
@@ -110,10 +96,9 @@ mod tests {
     #[test]
     fn yaml_is_shown_as_json() {
         let yaml = "global: {timeout: 5m, n: 3, tls: true, x: ~, f: 1.5}\nlist:\n- a\n- '7'\n";
-        let text = String::from_utf8(json(yaml)).unwrap();
-        let expected =
-            r#"{"global":{"timeout":"5m","n":3,"tls":true,"x":null,"f":1.5},"list":["a","7"]}"#;
-        assert_eq!(text, expected);
-        assert_eq!(json("a: ["), b"{}");
+        let global = json!({"timeout": "5m", "n": 3, "tls": true, "x": null, "f": 1.5});
+
+        assert_eq!(json(yaml), json!({"global": global, "list": ["a", "7"]}));
+        assert_eq!(json("a: ["), json!({}));
     }
 }

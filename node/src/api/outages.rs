@@ -10,7 +10,7 @@ use tocsin_core::csv::cell;
 use tocsin_core::label::Labels;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::time::rfc3339_seconds;
-use tocsin_go::json::{push, push_labels, push_string};
+use tocsin_go::json::push_value;
 use tocsin_service::clock::{local_zone, time_zone};
 use tocsin_service::web::Body;
 
@@ -18,6 +18,7 @@ use super::error::ApiError;
 use super::filter::matchers;
 use super::history::number;
 use super::list::streamed;
+use super::shapes::pairs;
 use crate::app::{App, Query};
 use crate::engine::{AlertTimeline, FoundOutages, Handle, OutageView};
 
@@ -140,15 +141,14 @@ fn with_list(index: usize, object: &serde_json::Value, name: &str) -> Vec<u8> {
 }
 
 fn alert_json((index, alert): (usize, AlertTimeline)) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = if index > 0 { vec![b','] } else { Vec::new() };
+    let shown = json!({
+        "fingerprint": alert.labels.fingerprint().to_string(),
+        "labels": pairs(&alert.labels),
+        "summary": alert.timeline.summary(),
+    });
 
-    push(&mut out, if index > 0 { ",{\"fingerprint\":" } else { "{\"fingerprint\":" });
-    push_string(&mut out, &alert.labels.fingerprint().to_string());
-    push(&mut out, ",\"labels\":");
-    push_labels(&mut out, alert.labels.iter());
-    push(&mut out, ",\"summary\":");
-    push_string(&mut out, alert.timeline.summary());
-    out.push(b'}');
+    push_value(&mut out, &shown);
     out
 }
 

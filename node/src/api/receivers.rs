@@ -1,12 +1,13 @@
 //! `/api/v2/receivers`: all receivers of the configuration, and a test notification to one of them.
 
-use http::{Response, StatusCode};
-use tocsin_go::json::{push, push_array, push_labels, push_string};
+use http::Response;
+use serde_json::json;
 use tocsin_service::web::Body;
 
 use super::{
-    error::{ApiError, json_response},
+    error::{ApiError, value_response},
     filter::receiver_matchers,
+    shapes::pairs,
 };
 use crate::app::{App, HttpRequest, Query};
 
@@ -18,16 +19,9 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
         .receivers
         .iter()
         .filter(|receiver| matchers.iter().all(|matcher| matcher.filters(&receiver.labels)));
-    let mut out = Vec::new();
-    push_array(&mut out, fitting, |out, receiver| {
-        push(out, "{\"labels\":");
-        push_labels(out, &receiver.labels);
-        push(out, ",\"name\":");
-        push_string(out, &receiver.name);
-        out.push(b'}');
-    });
-    out.push(b'\n');
-    Ok(json_response(StatusCode::OK, out))
+
+    let shown = fitting.map(|one| json!({"labels": pairs(&one.labels), "name": one.name}));
+    Ok(value_response(&Vec::from_iter(shown)))
 }
 
 /// Sends a test notification, if that is allowed.
@@ -41,14 +35,9 @@ pub(super) async fn test(
     }
     let trials =
         app.engine.test_receiver(request.actor, name).await.ok_or_else(ApiError::not_found)?;
-    let mut out = Vec::new();
-    push_array(&mut out, trials, |out, trial| {
-        push(out, "{\"integration\":");
-        push_string(out, &trial.integration);
-        push(out, ",\"error\":");
-        push_string(out, trial.error.as_deref().unwrap_or_default());
-        out.push(b'}');
+
+    let shown = trials.iter().map(|trial| {
+        json!({"integration": trial.integration, "error": trial.error.as_deref().unwrap_or("")})
     });
-    out.push(b'\n');
-    Ok(json_response(StatusCode::OK, out))
+    Ok(value_response(&Vec::from_iter(shown)))
 }

@@ -9,16 +9,16 @@ use tocsin_core::{
     matcher::Matcher,
     silence::{Silence, SilenceInput, State},
 };
-use tocsin_go::json::{push, push_array, push_labels, push_string};
+use tocsin_go::json::push_value;
 use tocsin_go::quote::quoted;
 use tocsin_service::web::Body;
 
 use super::{
     alerts::{mark_degraded, read_body},
-    error::{ApiError, json_response},
+    error::{ApiError, value_response},
     filter::matchers,
     list::array,
-    times,
+    shapes::{self, SilenceStatus, Stored, Terms, pairs},
     wire::read_silence,
 };
 use crate::app::{App, HttpRequest, Query};
@@ -40,7 +40,7 @@ pub(super) fn list(
     let mut silences = app.engine.find_silences(is_wanted);
     sort(&mut silences, now);
 
-    Ok(array(silences.len(), move |out, at| push_silence(out, &silences[at], now)))
+    Ok(array(silences.len(), move |out, at| push_value(out, &shown(&silences[at], now))))
 }
 
 /// Whether one set of matchers of the silence contains exactly these matchers, compared as text.
@@ -64,54 +64,25 @@ pub(super) fn sort(silences: &mut [Arc<Silence>], now: Timestamp) {
     });
 }
 
-/// Appends a gettableSilence. API v2 knows one set of matchers; of a silence with several the first is shown, since leaving
+/// API v2 knows one set of matchers. Of a silence with several, the first is shown, because leaving
 /// the silence out would hide what mutes.
-fn push_silence(out: &mut Vec<u8>, silence: &Silence, now: Timestamp) {
-    push(out, "{\"id\":");
-    push_string(out, &silence.id);
-    push(out, ",\"status\":{\"state\":\"");
-    push(out, silence.state(now).as_str());
-    push(out, "\"},\"updatedAt\":");
-    times::push_millis(out, silence.updated_at);
-    if !silence.annotations.is_empty() {
-        push(out, ",\"annotations\":");
-        push_labels(out, &silence.annotations);
-    }
-    push(out, ",\"comment\":");
-    push_string(out, &silence.comment);
-    push(out, ",\"createdBy\":");
-    push_string(out, &silence.created_by);
-    push_logins(out, silence);
-    push(out, ",\"endsAt\":");
-    times::push_millis(out, silence.ends_at);
-    push(out, ",\"matchers\":");
-    let first = silence.matcher_sets.first();
-    push_array(out, first.into_iter().flat_map(|set| set.iter()), push_matcher);
-    push(out, ",\"startsAt\":");
-    times::push_millis(out, silence.starts_at);
-    out.push(b'}');
-}
+fn shown(silence: &Silence, now: Timestamp) -> shapes::Silence {
+    let first_set = silence.matcher_sets.iter().take(1).flatten();
 
-/// Appends the fields for the logins that are known. Tocsin's own.
-pub(super) fn push_logins(out: &mut Vec<u8>, silence: &Silence) {
-    let fields = [
-        (",\"createdByLogin\":", &silence.logins.created),
-        (",\"updatedByLogin\":", &silence.logins.updated),
-    ];
-    for (key, login) in fields.into_iter().filter(|(_, login)| !login.is_empty()) {
-        push(out, key);
-        push_string(out, login);
+    shapes::Silence {
+        id: silence.id.to_string(),
+        status: SilenceStatus { state: silence.state(now).as_str().to_owned() },
+        updated_at: silence.updated_at.into(),
+        terms: Terms {
+            annotations: pairs(&silence.annotations),
+            comment: silence.comment.to_string(),
+            created_by: silence.created_by.to_string(),
+            ends_at: silence.ends_at.into(),
+            matchers: first_set.map(Into::into).collect(),
+            starts_at: silence.starts_at.into(),
+        },
+        logins: (&silence.logins).into(),
     }
-}
-
-fn push_matcher(out: &mut Vec<u8>, matcher: &Matcher) {
-    push(out, if matcher.op().is_equal() { "{\"isEqual\":true" } else { "{\"isEqual\":false" });
-    push(out, if matcher.op().is_regex() { ",\"isRegex\":true" } else { ",\"isRegex\":false" });
-    push(out, ",\"name\":");
-    push_string(out, matcher.name());
-    push(out, ",\"value\":");
-    push_string(out, matcher.value());
-    out.push(b'}');
 }
 
 /// Creates or changes a silence.
@@ -125,8 +96,7 @@ pub(super) async fn post(
     check_times(&input, request.now).map_err(ApiError::bad)?;
     complete(app, request, &mut input);
     let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
-    let body = format!("{{\"silenceID\":{}}}\n", tocsin_go::json::string(&set.id));
-    let mut answer = json_response(StatusCode::OK, body);
+    let mut answer = value_response(&Stored { silence_id: set.id.into() });
     mark_degraded(&mut answer, set.degraded);
     Ok(answer)
 }
@@ -183,10 +153,7 @@ pub(super) fn invalid(error: &tocsin_core::silence::InvalidSilence) -> String {
 pub(super) fn get(app: &App, id: &str, now: Timestamp) -> Result<Response<Body>, ApiError> {
     let id = check_id(id)?;
     let silence = app.engine.silence(&id).ok_or(ApiError::Bare(StatusCode::NOT_FOUND))?;
-    let mut out = Vec::with_capacity(512);
-    push_silence(&mut out, &silence, now);
-    out.push(b'\n');
-    Ok(json_response(StatusCode::OK, out))
+    Ok(value_response(&shown(&silence, now)))
 }
 
 /// Expires a silence; an expired one stays as it is.

@@ -1,37 +1,32 @@
 //! `/api/v2/status` as upstream has it, and Tocsin's own `/api/v2/status/ha`.
 
 use http::{Response, StatusCode};
+use serde_json::{Value, json};
 use tocsin_cluster::{ClusterStatus, Member, PeerFacts, View};
-use tocsin_go::json::{push, push_array, push_string};
+use tocsin_core::time::rfc3339_millis;
 use tocsin_service::web::Body;
 
-use super::{error::json_response, original, times};
+use super::error::{json_response, value_response};
+use super::original;
+use super::shapes::{Cluster, ConfigText, Peer, Status, VersionInfo};
 use crate::app::App;
 use crate::health::clock_offset_ms;
 use crate::version::BUILD;
 
 /// Upstream's status object.
 pub(super) fn v2(app: &App) -> Response<Body> {
-    let config = app.engine.config();
     let view = app.engine.cluster().view();
-    let mut out = Vec::with_capacity(config.original.len() + 1024);
-    push(&mut out, "{\"cluster\":{");
-    if view.status != ClusterStatus::Disabled {
-        push_field(&mut out, "name", &view.name);
-        out.push(b',');
+    let mut cluster = cluster(&view);
+    if view.status == ClusterStatus::Disabled {
+        cluster.name.clear();
     }
-    push(&mut out, "\"peers\":");
-    push_peers(&mut out, &view, ["address", "name"]);
-    out.push(b',');
-    push_field(&mut out, "status", view.status.label());
-    push(&mut out, "},\"config\":{");
-    push_field(&mut out, "original", &original::for_all_versions(&config.original));
-    push(&mut out, "},\"uptime\":");
-    times::push_millis(&mut out, app.engine.started_at());
-    push(&mut out, ",\"versionInfo\":");
-    push_version(&mut out);
-    push(&mut out, "}\n");
-    json_response(StatusCode::OK, out)
+
+    value_response(&Status {
+        cluster,
+        config: ConfigText { original: original::for_all_versions(&app.engine.config().original) },
+        uptime: rfc3339_millis(app.engine.started_at()),
+        version_info: version(),
+    })
 }
 
 /// The OpenAPI document of API v2.
@@ -45,44 +40,25 @@ pub(super) fn peers(view: &View) -> impl Iterator<Item = &Member> {
     view.present().filter(move |_| enabled)
 }
 
-pub(super) fn push_peers(out: &mut Vec<u8>, view: &View, order: [&str; 2]) {
-    push_array(out, peers(view), |out, member| {
-        out.push(b'{');
-        for (index, field) in order.into_iter().enumerate() {
-            if index > 0 {
-                out.push(b',');
-            }
-            let text = if field == "name" { &member.name } else { &member.address };
-            push_field(out, field, text);
-        }
-        out.push(b'}');
-    });
-}
+pub(super) fn cluster(view: &View) -> Cluster {
+    let peer = |one: &Member| Peer { address: one.address.clone(), name: one.name.clone() };
 
-/// Appends a field with a string.
-pub(super) fn push_field(out: &mut Vec<u8>, name: &str, text: &str) {
-    push_string(out, name);
-    out.push(b':');
-    push_string(out, text);
-}
-
-pub(super) fn push_version(out: &mut Vec<u8>) {
-    let fields = [
-        ("branch", BUILD.branch),
-        ("buildDate", BUILD.date),
-        ("buildUser", BUILD.user),
-        ("goVersion", BUILD.go_version),
-        ("revision", tocsin_service::revision::get()),
-        ("version", BUILD.version),
-    ];
-    out.push(b'{');
-    for (index, (name, text)) in fields.into_iter().enumerate() {
-        if index > 0 {
-            out.push(b',');
-        }
-        push_field(out, name, text);
+    Cluster {
+        name: view.name.clone(),
+        peers: peers(view).map(peer).collect(),
+        status: view.status.label().to_owned(),
     }
-    out.push(b'}');
+}
+
+pub(super) fn version() -> VersionInfo {
+    VersionInfo {
+        branch: BUILD.branch.into(),
+        build_date: BUILD.date.into(),
+        build_user: BUILD.user.into(),
+        go_version: BUILD.go_version.into(),
+        revision: tocsin_service::revision::get().into(),
+        version: BUILD.version.into(),
+    }
 }
 
 /// The cluster as this node sees it: every member, with lag, clock and configuration.
@@ -90,70 +66,57 @@ pub(super) fn ha(app: &App) -> Response<Body> {
     let cluster = app.engine.cluster();
     let (view, facts, ready) = (cluster.view(), cluster.facts(), cluster.ready());
     let ready = ready.borrow();
-    let mut out = Vec::with_capacity(4096);
-    out.push(b'{');
-    push_field(&mut out, "name", &view.name);
-    out.push(b',');
-    push_field(&mut out, "address", &view.address);
-    out.push(b',');
-    push_field(&mut out, "status", view.status.label());
-    push(&mut out, &format!(",\"ready\":{},", ready.is_ready()));
-    push_field(&mut out, "reason", ready.reason());
-    push(
-        &mut out,
-        &format!(
-            ",\"position\":{},\"live\":{},\"known\":{},\"split\":{},\"authenticated\":{}",
-            view.position, view.live, view.known, view.split, facts.authenticated
-        ),
-    );
-    push(&mut out, &format!(",\"claimsInFlight\":{}", facts.claims_in_flight));
-    push(&mut out, ",\"ungroupedRoutes\":");
-    push_array(&mut out, app.engine.config().ungrouped_routes(), |out, index| {
-        push(out, &index.to_string());
-    });
-    push(&mut out, ",\"members\":");
-    push_array(&mut out, &view.members, |out, member| {
-        let peer = facts.peers.iter().find(|peer| peer.name == member.name);
-        push_member(out, member, &view, peer);
-    });
-    push(&mut out, ",\"digests\":");
-    push_array(&mut out, &cluster.digests(), |out, (kind, digest)| {
-        push(out, &format!("{{\"kind\":{kind},\"digest\":\"{digest:016x}\"}}"));
-    });
-    push(&mut out, "}\n");
-    json_response(StatusCode::OK, out)
+
+    let members = view
+        .members
+        .iter()
+        .map(|one| member(one, &view, facts.peers.iter().find(|peer| peer.name == one.name)));
+    let digests = cluster.digests().into_iter();
+    let digests = digests.map(|(kind, sum)| json!({"kind": kind, "digest": format!("{sum:016x}")}));
+
+    value_response(&json!({
+        "name": view.name,
+        "address": view.address,
+        "status": view.status.label(),
+        "ready": ready.is_ready(),
+        "reason": ready.reason(),
+        "position": view.position,
+        "live": view.live,
+        "known": view.known,
+        "split": view.split,
+        "authenticated": facts.authenticated,
+        "claimsInFlight": facts.claims_in_flight,
+        "ungroupedRoutes": app.engine.config().ungrouped_routes(),
+        "members": Vec::from_iter(members),
+        "digests": Vec::from_iter(digests),
+    }))
 }
 
-fn push_member(out: &mut Vec<u8>, member: &Member, view: &View, peer: Option<&PeerFacts>) {
-    out.push(b'{');
-    push_field(out, "name", &member.name);
-    out.push(b',');
-    push_field(out, "address", &member.address);
-    out.push(b',');
-    push_field(out, "state", member.state.label());
-    push(out, &format!(",\"self\":{},\"ready\":{},", member.me, member.ready));
-    push(out, &format!("\"leaving\":{},\"diskOk\":{},", member.leaving, member.disk_ok));
-    push_field(out, "version", &member.version);
-    if let Some(config) = member.config {
-        let same = view.leading_config == Some(config.hash);
-        push(out, &format!(",\"configHash\":\"{:016x}\",\"configLeads\":{same}", config.hash));
-    }
-    push(out, &format!(",\"clockOffsetMs\":{}", clock_offset_ms(member, view, peer)));
-    if let Some(behind) = member.behind {
-        out.push(b',');
-        push_field(out, "rankedBehind", behind.label());
-    }
-    if let Some(peer) = peer {
-        push(out, &format!(",\"lagMs\":{}", peer.lag.as_millis()));
-        push(out, &format!(",\"queueBytes\":{}", peer.queue_bytes));
-        if let Some(time) = peer.round_trip {
-            push(out, &format!(",\"roundTripUs\":{}", time.as_micros()));
-        }
-        if let Some(time) = peer.last_contact {
-            push(out, &format!(",\"lastContactMs\":{}", time.as_millis()));
-        }
-    }
-    out.push(b'}');
+fn member(member: &Member, view: &View, peer: Option<&PeerFacts>) -> Value {
+    let shown = json!({
+        "name": member.name,
+        "address": member.address,
+        "state": member.state.label(),
+        "self": member.me,
+        "ready": member.ready,
+        "leaving": member.leaving,
+        "diskOk": member.disk_ok,
+        "version": member.version,
+        "configHash": member.config.map(|config| format!("{:016x}", config.hash)),
+        "configLeads": member.config.map(|config| view.leading_config == Some(config.hash)),
+        "clockOffsetMs": clock_offset_ms(member, view, peer),
+        "rankedBehind": member.behind.map(|behind| behind.label()),
+        "lagMs": peer.map(|peer| peer.lag.as_millis()),
+        "queueBytes": peer.map(|peer| peer.queue_bytes),
+        "roundTripUs": peer.and_then(|peer| peer.round_trip).map(|time| time.as_micros()),
+        "lastContactMs": peer.and_then(|peer| peer.last_contact).map(|time| time.as_millis()),
+    });
+
+    let members = shown.as_object().into_iter().flatten();
+    members
+        .filter(|(_, value)| !value.is_null())
+        .map(|(name, value)| (name, value.clone()))
+        .collect()
 }
 
 #[cfg(test)]

@@ -5,15 +5,18 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::{
     alert::AlertInput,
     label::{Labels, Lookup},
     matcher::{Matcher, NameRule, parse_matchers},
     silence::{InvalidSilence, Silence, SilenceInput},
+    time::rfc3339_nanos,
 };
-use tocsin_go::json::{push, push_array, push_labels, push_string};
+use tocsin_go::json::{push, push_array, push_labels, push_string, push_value};
 use tocsin_go::quote::quoted;
 use tocsin_go::regex::Regex;
 use tocsin_go::unmarshal;
@@ -29,8 +32,9 @@ use super::{
     error::{ApiError, json_response, plain_response},
     filter, original,
     posted::{Bounded, PostedAlert, PostedSilence},
-    silences::{invalid, push_logins, sort},
-    status::{push_field, push_peers, push_version},
+    shapes::{Logins, WireMatcher},
+    silences::{invalid, sort},
+    status,
     times::{self, TimeV1},
 };
 use crate::app::{App, HttpRequest, Query};
@@ -57,16 +61,15 @@ pub(crate) fn gone() -> Response<Body> {
     json_response(StatusCode::GONE, body)
 }
 
-fn success(data: Option<Vec<u8>>) -> Response<Body> {
-    let body = match data {
-        None => b"{\"status\":\"success\"}".to_vec(),
-        Some(data) => {
-            let mut body = b"{\"status\":\"success\",\"data\":".to_vec();
-            body.extend_from_slice(&data);
-            body.push(b'}');
-            body
-        }
-    };
+fn success() -> Response<Body> {
+    json_response(StatusCode::OK, r#"{"status":"success"}"#)
+}
+
+fn success_with(data: &impl Serialize) -> Response<Body> {
+    let mut body = br#"{"status":"success","data":"#.to_vec();
+    push_value(&mut body, data);
+    body.push(b'}');
+
     json_response(StatusCode::OK, body)
 }
 
@@ -76,43 +79,22 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
 
 /// Configuration, version and cluster, the latter both as `clusterStatus`, as 0.26 had it, and as `cluster`.
 pub(super) fn status(app: &App) -> Response<Body> {
-    let config = app.engine.config();
+    let original = original::for_all_versions(&app.engine.config().original);
     let view = app.engine.cluster().view();
-    let mut out = Vec::with_capacity(config.original.len() * 2 + 1024);
-    out.push(b'{');
-    let original = original::for_all_versions(&config.original);
-    push_field(&mut out, "configYAML", &original);
-    push(&mut out, ",\"configJSON\":");
-    out.extend_from_slice(&original::json(&original));
-    push(&mut out, ",\"versionInfo\":");
-    push_version(&mut out);
-    push(&mut out, ",\"uptime\":");
-    times::push_nanos(&mut out, app.engine.started_at());
-    let mut cluster = Vec::with_capacity(256);
-    cluster.push(b'{');
-    push_field(&mut cluster, "name", &view.name);
-    cluster.push(b',');
-    push_field(&mut cluster, "status", view.status.label());
-    push(&mut cluster, ",\"peers\":");
-    push_peers(&mut cluster, &view, ["name", "address"]);
-    cluster.push(b'}');
-    push(&mut out, ",\"clusterStatus\":");
-    if view.status == ClusterStatus::Disabled {
-        push(&mut out, "null");
-    } else {
-        out.extend_from_slice(&cluster);
-    }
-    push(&mut out, ",\"cluster\":");
-    out.extend_from_slice(&cluster);
-    out.push(b'}');
-    success(Some(out))
+    let cluster = status::cluster(&view);
+
+    success_with(&json!({
+        "configYAML": original,
+        "configJSON": original::json(&original),
+        "versionInfo": status::version(),
+        "uptime": rfc3339_nanos(app.engine.started_at()),
+        "clusterStatus": (view.status != ClusterStatus::Disabled).then_some(&cluster),
+        "cluster": cluster,
+    }))
 }
 
 pub(super) fn receivers(app: &App) -> Response<Body> {
-    let config = app.engine.config();
-    let mut out = Vec::new();
-    push_array(&mut out, &config.receivers, |out, receiver| push_string(out, &receiver.name));
-    success(Some(out))
+    success_with(&Vec::from_iter(app.engine.config().receivers.iter().map(|one| &one.name)))
 }
 
 /// A filter parameter: a list of matchers, braces allowed.
@@ -202,7 +184,7 @@ pub(super) async fn post_alerts(
     let mut answer = if let Some(denial) = denial {
         ApiError::Forbidden([&[denial], &posted.invalid[..]].concat().join("; ")).response()
     } else if posted.invalid.is_empty() {
-        success(None)
+        success()
     } else {
         ApiError::BadData(posted.invalid.join("; ")).response()
     };
@@ -239,7 +221,7 @@ pub(super) fn silences(
     });
     sort(&mut silences, now);
 
-    let parts = elements(silences.into_iter(), move |out, one| push_silence(out, &one, now));
+    let parts = elements(silences.into_iter(), move |out, one| push_value(out, &shown(&one, now)));
     Ok(streamed("{\"status\":\"success\",\"data\":[", "]}", parts))
 }
 
@@ -274,33 +256,34 @@ impl Lookup for Values<'_> {
     }
 }
 
-fn push_silence(out: &mut Vec<u8>, silence: &Silence, now: Timestamp) {
-    out.push(b'{');
-    push_field(out, "id", &silence.id);
-    push(out, ",\"matchers\":");
-    let first = silence.matcher_sets.first();
-    push_array(out, first.into_iter().flat_map(|set| set.iter()), |out, matcher| {
-        out.push(b'{');
-        push_field(out, "name", matcher.name());
-        out.push(b',');
-        push_field(out, "value", matcher.value());
-        let op = matcher.op();
-        push(out, &format!(",\"isRegex\":{},\"isEqual\":{}}}", op.is_regex(), op.is_equal()));
-    });
-    push(out, ",\"startsAt\":");
-    times::push_nanos(out, silence.starts_at);
-    push(out, ",\"endsAt\":");
-    times::push_nanos(out, silence.ends_at);
-    push(out, ",\"updatedAt\":");
-    times::push_nanos(out, silence.updated_at);
-    out.push(b',');
-    push_field(out, "createdBy", &silence.created_by);
-    push_logins(out, silence);
-    if !silence.comment.is_empty() {
-        out.push(b',');
-        push_field(out, "comment", &silence.comment);
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ShownSilence<'a> {
+    id: &'a str,
+    matchers: Vec<WireMatcher>,
+    starts_at: String,
+    ends_at: String,
+    updated_at: String,
+    created_by: &'a str,
+    #[serde(flatten)]
+    logins: Logins,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    comment: &'a str,
+    status: Value,
+}
+
+fn shown(silence: &Silence, now: Timestamp) -> ShownSilence<'_> {
+    ShownSilence {
+        id: &silence.id,
+        matchers: silence.matcher_sets.iter().take(1).flatten().map(Into::into).collect(),
+        starts_at: rfc3339_nanos(silence.starts_at),
+        ends_at: rfc3339_nanos(silence.ends_at),
+        updated_at: rfc3339_nanos(silence.updated_at),
+        created_by: &silence.created_by,
+        logins: (&silence.logins).into(),
+        comment: &silence.comment,
+        status: json!({"state": silence.state(now).as_str()}),
     }
-    push(out, &format!(",\"status\":{{\"state\":\"{}\"}}}}", silence.state(now).as_str()));
 }
 
 /// Creates or changes a silence. Only matchers and an end are required.
@@ -318,8 +301,7 @@ pub(super) async fn post_silence(
     }
     super::silences::complete(app, request, &mut input);
     let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
-    let mut answer =
-        success(Some(format!("{{\"silenceId\":{}}}", tocsin_go::json::string(&set.id)).into()));
+    let mut answer = success_with(&json!({"silenceId": set.id}));
     mark_degraded(&mut answer, set.degraded);
     Ok(answer)
 }
@@ -355,9 +337,7 @@ pub(super) fn silence(app: &App, id: &str, now: Timestamp) -> Result<Response<Bo
     let Some(silence) = app.engine.silence(id) else {
         return Ok(plain_response(StatusCode::NOT_FOUND, "Error getting silence: <nil>\n"));
     };
-    let mut out = Vec::with_capacity(512);
-    push_silence(&mut out, &silence, now);
-    Ok(success(Some(out)))
+    Ok(success_with(&shown(&silence, now)))
 }
 
 pub(super) async fn expire(
@@ -366,7 +346,7 @@ pub(super) async fn expire(
     id: &str,
 ) -> Result<Response<Body>, ApiError> {
     let written = app.engine.expire_silence_as(request.actor, id).await.map_err(refusal)?;
-    let mut answer = success(None);
+    let mut answer = success();
     mark_degraded(&mut answer, written.degraded);
     Ok(answer)
 }

@@ -10,6 +10,7 @@ use tocsin_core::label::Labels;
 use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{ACKNOWLEDGEMENT, acknowledgement_comment};
 use tocsin_core::time;
+use tocsin_node::shapes::{Alert, Moment, Pairs, Silence, SilencePost, Stored, Terms, WireMatcher};
 
 use super::acknowledged::{Acknowledged, By, REQUESTS_MAX, Row, report};
 use super::query::States;
@@ -19,9 +20,7 @@ use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{matchers, shown, with_alert_name};
-use crate::amtool::moment::Moment;
 use crate::amtool::silence::end_after;
-use crate::amtool::wire::{Alert, Pairs, PostedSilence, Silence, Stored, Terms, WireMatcher};
 
 /// Runs it; an alert that fails does not keep the others.
 pub(in crate::amtool) async fn run(
@@ -161,7 +160,7 @@ async fn acknowledge(
         }
     };
 
-    let posted = client.post("/silences", &PostedSilence { id: &id, terms: &terms }).await;
+    let posted = client.post("/silences", &SilencePost { id: &id, terms: &terms }).await;
     let stored = posted.and_then(|answer| client.parse::<Stored>("/silences", &answer));
     let id = stored.map_err(|failure| failure.of(&shown(&labels)))?.silence_id;
 

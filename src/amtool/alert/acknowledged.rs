@@ -4,15 +4,15 @@ use serde::{Serialize, Serializer};
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matchers};
 use tocsin_core::silence::{ACKNOWLEDGEMENT, ACKNOWLEDGEMENT_COMMENT};
+use tocsin_node::shapes::{Moment, Pairs, Silence, Terms, WireMatcher};
 
 use crate::amtool::cli::Output;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
+use crate::amtool::fields::go_json;
 use crate::amtool::fields::shown;
-use crate::amtool::moment::Moment;
 use crate::amtool::table::{Style, Table};
-use crate::amtool::wire::{Pairs, Silence, Terms, WireMatcher, go_json};
 
 /// How many requests are on their way at the same time.
 pub(super) const REQUESTS_MAX: usize = 16;

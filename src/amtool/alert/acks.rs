@@ -2,13 +2,14 @@
 
 use std::collections::HashSet;
 
+use tocsin_node::shapes::Alert;
+
 use super::acknowledged::{Acknowledged, By, Row, report};
 use super::query::States;
 use crate::amtool::cli::AlertOwnerFlags;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{matchers, with_alert_name};
-use crate::amtool::wire::Alert;
 
 /// Prints the list.
 pub(in crate::amtool) async fn run(

@@ -1,11 +1,11 @@
 //! `amtool alert add`: posts one alert.
 
+use tocsin_node::shapes::{AlertPost, Moment};
+
 use crate::amtool::cli::AlertAddFlags;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{pairs, with_alert_name_label};
-use crate::amtool::moment::Moment;
-use crate::amtool::wire::PostedAlert;
 
 /// Runs it.
 pub(in crate::amtool) async fn run(
@@ -14,7 +14,7 @@ pub(in crate::amtool) async fn run(
 ) -> Result<(), Failure> {
     let client = context.client().await?;
     let words = with_alert_name_label(flags.labels, context);
-    let alert = PostedAlert {
+    let alert = AlertPost {
         labels: pairs(&words, "labels", context)?,
         annotations: pairs(&flags.annotation, "annotations", context)?,
         starts_at: time(&flags.start)?,

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use tocsin_core::label::Labels;
+use tocsin_node::shapes::Alert;
 
 use super::query::States;
 use crate::amtool::client::Client;
 use crate::amtool::failure::Failure;
-use crate::amtool::wire::Alert;
 
 /// Names of alerts whose doubles are searched, with one request each.
 const NAMES_MAX: usize = 20;

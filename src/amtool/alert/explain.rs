@@ -12,6 +12,7 @@ use tocsin_core::route::{GroupBy, Route, Routes};
 use tocsin_core::silence::acknowledgement_reason;
 use tocsin_core::time::{since, span};
 use tocsin_node::config::Config;
+use tocsin_node::shapes::{Alert, Group, Silence, Upcoming};
 use tocsin_service::duration::format_duration;
 
 use super::acknowledged::is_acknowledgement;
@@ -30,7 +31,6 @@ use crate::amtool::config::routes;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{shown, with_alert_name};
-use crate::amtool::wire::{Alert, Group, Silence, Upcoming};
 
 /// Alerts that are compared with all other alerts, to find rules that nearly inhibit them.
 const NEAR_MISSES_MAX: usize = 20;

@@ -7,12 +7,12 @@ use tocsin_core::history::FIRST_KEPT;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::nflog::integration_name;
+use tocsin_node::shapes::{Attempt, History};
 
 use super::index::indexed;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
-use crate::amtool::wire::{Attempt, History};
 
 /// What the server remembers, by group key; `None` when it keeps no history.
 pub(super) struct Histories(Option<HashMap<String, Vec<History>>>);

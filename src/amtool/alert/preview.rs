@@ -12,6 +12,7 @@ use tocsin_go::regex::Regex;
 use tocsin_node::config::preview::{ALERTS_MAX, GROUPS_MAX, NotificationPreview};
 use tocsin_node::message::{self, AlertStatus};
 use tocsin_node::notify::NotifierEnv;
+use tocsin_node::shapes::Alert;
 use tocsin_service::clock::SystemClock;
 
 use super::query::States;
@@ -19,8 +20,8 @@ use crate::amtool::cli::{AlertPreviewFlags, Output};
 use crate::amtool::config::routes;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
+use crate::amtool::fields::go_json;
 use crate::amtool::fields::{matchers, shown, with_alert_name};
-use crate::amtool::wire::{Alert, go_json};
 
 const PATH: &str = "/alerts/preview";
 

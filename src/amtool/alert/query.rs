@@ -1,15 +1,16 @@
 //! `amtool alert query`: asks for alerts and shows them.
 
 use serde_json::value::RawValue;
+use tocsin_node::shapes::{Alert, Pairs};
 
 use crate::amtool::cli::{AlertQueryFlags, Output};
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
+use crate::amtool::fields::go_json;
 use crate::amtool::fields::{shown, with_alert_name};
 use crate::amtool::table::{Style, Table};
 use crate::amtool::watch;
-use crate::amtool::wire::{Alert, Pairs, go_json};
 
 /// Runs it.
 pub(in crate::amtool) async fn run(

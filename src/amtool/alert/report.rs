@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tocsin_core::time::span;
+use tocsin_node::shapes::Pairs;
 
 use crate::amtool::cli::{AlertReportFlags, Output};
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{shown, with_alert_name};
 use crate::amtool::table::{Style, Table};
-use crate::amtool::wire::Pairs;
 
 const PATH: &str = "/history/report";
 /// Rows of a table, unless `--limit` says otherwise.

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 
 use tocsin_core::time;
 use tocsin_node::config::Config;
+use tocsin_node::shapes::{Alert, EventKind, Timeline};
 
 use super::deliveries::Deliveries;
 use super::index::indexed;
@@ -14,7 +15,6 @@ use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::shown;
-use crate::amtool::wire::{Alert, EventKind, Timeline};
 
 /// Alerts that are asked for, the last changed first.
 const ASKED_MAX: &str = "10000";
@@ -163,7 +163,7 @@ fn unwanted_resolution(timeline: &Timeline, config: &Config) -> Option<String> {
 }
 
 fn lines(timeline: &Timeline, context: &Context<'_>) -> String {
-    let line = |event: &crate::amtool::wire::TimelineEvent| {
+    let line = |event: &tocsin_node::shapes::TimelineEvent| {
         format!(
             "    {}  {}\n",
             context.date(&event.at),

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use futures_util::{StreamExt as _, stream};
+use tocsin_node::shapes::{Alert, Moment, Terms};
 
 use super::acknowledged::{Acknowledged, By, REQUESTS_MAX, Row, report};
 use super::query::States;
@@ -11,9 +12,7 @@ use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{matchers, shown, with_alert_name};
-use crate::amtool::moment::Moment;
 use crate::amtool::silence::segment;
-use crate::amtool::wire::{Alert, Terms};
 
 /// Runs it; an alert that fails does not keep the others.
 pub(in crate::amtool) async fn run(

@@ -1,11 +1,11 @@
 //! `amtool cluster credentials`: whether all nodes have finished a phase of a rotation.
 
 use serde::Deserialize;
+use tocsin_node::shapes::Moment;
 
 use crate::amtool::cli::Output;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
-use crate::amtool::moment::Moment;
 use crate::amtool::table::{Style, Table};
 
 const PATH: &str = "/cluster/credentials";

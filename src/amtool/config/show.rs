@@ -1,9 +1,11 @@
 //! `amtool config show`: the running configuration.
 
+use tocsin_node::shapes::Status;
+
 use crate::amtool::cli::Output;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
-use crate::amtool::wire::{Status, go_json};
+use crate::amtool::fields::go_json;
 
 /// Runs it.
 pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure> {

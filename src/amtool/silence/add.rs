@@ -2,6 +2,7 @@
 
 use jiff::tz::TimeZone;
 use tocsin_core::matcher::{MatcherLint, lint};
+use tocsin_node::shapes::{SilencePost, Stored, Terms};
 
 use super::{check_order, end, end_after, start};
 use crate::amtool::alert::query::{States, ask};
@@ -10,7 +11,6 @@ use crate::amtool::cli::SilenceAddFlags;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{matchers, pairs, with_alert_name};
-use crate::amtool::wire::{PostedSilence, Stored, Terms};
 
 /// Runs it.
 pub(in crate::amtool) async fn run(
@@ -33,7 +33,7 @@ pub(in crate::amtool) async fn run(
     if terms.comment.is_empty() && !flags.no_require_comment {
         return Err("comment required by config: add one with -c".into());
     }
-    let answer = client.post("/silences", &PostedSilence { id: "", terms: &terms }).await?;
+    let answer = client.post("/silences", &SilencePost { id: "", terms: &terms }).await?;
     let stored: Stored = client.parse("/silences", &answer)?;
     context.console.print(&format!("{}\n", stored.silence_id))
 }

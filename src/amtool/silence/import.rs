@@ -5,6 +5,7 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 use serde::de::IgnoredAny;
+use tocsin_node::shapes::{Moment, SilencePost, Stored, Terms, WireMatcher, pairs};
 use tocsin_node::{exported_silences, posted};
 use tocsin_service::yaml;
 
@@ -12,8 +13,6 @@ use crate::amtool::cli::SilenceImportFlags;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::{Failure, reason};
-use crate::amtool::moment::Moment;
-use crate::amtool::wire::{PostedSilence, Stored, Terms, WireMatcher};
 
 /// Runs it; a silence that fails does not keep the others.
 pub(in crate::amtool) async fn run(
@@ -84,9 +83,8 @@ fn read_silence(text: &str) -> Result<(String, Terms), String> {
         value: one.value.unwrap_or_default(),
     };
 
-    let annotations = silence.annotations.iter();
     let terms = Terms {
-        annotations: annotations.map(|(name, value)| (name.into(), value.into())).collect(),
+        annotations: pairs(&silence.annotations),
         comment: silence.comment.ok_or_else(|| missing("comment"))?,
         created_by: silence.created_by.ok_or_else(|| missing("createdBy"))?,
         ends_at: silence.ends_at.ok_or_else(|| missing("endsAt"))?,
@@ -106,7 +104,7 @@ async fn post(text: &str, force: bool, client: &Client) -> Result<String, Failur
             let path = format!("/silence/{id}");
             client.find::<IgnoredAny>(&path, &[]).await?.is_some()
         };
-        let posted = PostedSilence { id: if is_known { &id } else { "" }, terms: &terms };
+        let posted = SilencePost { id: if is_known { &id } else { "" }, terms: &terms };
         client.parse::<Stored>("/silences", &client.post("/silences", &posted).await?)
     };
     match stored.await {

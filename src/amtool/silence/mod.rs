@@ -8,11 +8,10 @@ pub(super) mod update;
 
 use jiff::tz::TimeZone;
 use tocsin_core::time::natural::Here;
+use tocsin_node::shapes::{Moment, Terms};
 
 use super::context::Context;
 use super::failure::Failure;
-use super::moment::Moment;
-use super::wire::Terms;
 use tocsin_service::duration::parse_duration;
 
 /// Reads `--start`, which may name the end too.

@@ -5,15 +5,16 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::value::RawValue;
 use tocsin_core::time::{add, sub};
+use tocsin_node::shapes::{Silence, WireMatcher};
 
 use crate::amtool::cli::{Output, SilenceQueryFlags};
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
+use crate::amtool::fields::go_json;
 use crate::amtool::fields::with_alert_name;
 use crate::amtool::table::{Style, Table};
 use crate::amtool::watch;
-use crate::amtool::wire::{Silence, WireMatcher, go_json};
 
 /// Runs it.
 pub(in crate::amtool) async fn run(

@@ -1,10 +1,12 @@
 //! `amtool silence update`: reads silences, changes them, posts them back.
 
+use tocsin_node::shapes::{Silence, SilencePost, Stored, Terms};
+
 use super::{check_order, end, end_after, segment, start};
 use crate::amtool::cli::{Output, SilenceUpdateFlags};
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
-use crate::amtool::wire::{PostedSilence, Silence, Stored, Terms, go_json};
+use crate::amtool::fields::go_json;
 
 /// Runs it; the first failure ends it.
 pub(in crate::amtool) async fn run(
@@ -19,7 +21,7 @@ pub(in crate::amtool) async fn run(
     for id in &flags.ids {
         let mut silence: Silence = client.read(&format!("/silence/{}", segment(id)?), &[]).await?;
         change(&mut silence.terms, flags, context)?;
-        let posted = PostedSilence { id: &silence.id, terms: &silence.terms };
+        let posted = SilencePost { id: &silence.id, terms: &silence.terms };
         let stored: Stored =
             client.parse("/silences", &client.post("/silences", &posted).await?)?;
         silence.id = stored.silence_id;

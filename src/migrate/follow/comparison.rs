@@ -11,11 +11,12 @@ use tocsin_core::nflog::integration_name;
 use tocsin_node::config::Config;
 use tocsin_node::engine::{LoggedMessage, read_log};
 use tocsin_node::notify::Integration;
+use tocsin_node::shapes::Receiver;
 use tocsin_service::health::{Code, Finding, Report};
 use tokio::time::Instant;
 
 use super::configuration::{self, Configuration};
-use super::groups::{self, Alerts, Receiver};
+use super::groups::{self, Alerts};
 use super::notifications::{Observations, Timing};
 use super::posts::Posts;
 use super::server::Server;

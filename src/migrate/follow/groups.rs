@@ -4,45 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::Deserialize;
 use tocsin_core::heartbeat::LOST;
 use tocsin_core::label::Labels;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::time;
 use tocsin_node::config::Config;
+use tocsin_node::shapes::{Alert, Group};
 
 use super::verdict::{Class, Difference};
 
 /// Prometheus resends an alert after one or two minutes, so a new node lacks it until then.
 const RESEND_WITHIN_MIN: Duration = Duration::from_secs(150);
-
-#[derive(Deserialize)]
-pub(super) struct Group {
-    labels: BTreeMap<String, String>,
-    receiver: Receiver,
-    alerts: Vec<Alert>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Receiver {
-    pub(super) name: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Alert {
-    labels: BTreeMap<String, String>,
-    ends_at: String,
-    updated_at: String,
-    status: Status,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Status {
-    silenced_by: Vec<String>,
-    inhibited_by: Vec<String>,
-}
 
 /// What one side does with an alert.
 #[derive(Debug, Default)]
@@ -85,7 +57,7 @@ pub(super) type Alerts = BTreeMap<u64, Handling>;
 pub(super) fn alerts(groups: Vec<Group>, config: Option<&Config>, now: Timestamp) -> Alerts {
     let mut all = Alerts::new();
     for group in groups {
-        for Alert { labels, ends_at, updated_at, status } in group.alerts {
+        for Alert { labels, ends_at, updated_at, status, .. } in group.alerts {
             let labels = Labels::new(labels);
             let alert = all.entry(labels.hash_xx().0).or_default();
             let receiver = &group.receiver.name;
@@ -95,9 +67,9 @@ pub(super) fn alerts(groups: Vec<Group>, config: Option<&Config>, now: Timestamp
             alert.is_silenced = !status.silenced_by.is_empty();
             alert.is_inhibited = !status.inhibited_by.is_empty();
             alert.inhibitors = status.inhibited_by;
-            alert.ends_at = ends_at.parse().unwrap_or(Timestamp::MAX);
+            alert.ends_at = ends_at.at();
             alert.is_expired = alert.ends_at <= now;
-            alert.life = time::since(alert.ends_at, updated_at.parse().unwrap_or(alert.ends_at));
+            alert.life = time::since(alert.ends_at, updated_at.unwrap_or(ends_at).at());
         }
     }
 

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tocsin_core::time::OffsetTime;
+use tocsin_core::time::{OffsetTime, rfc3339_millis};
 use tocsin_template::{Time, parse_time};
 
 /// Go's `time.RFC3339`; a fraction may stand behind the seconds.
@@ -14,28 +14,28 @@ const SCRIPT_LAYOUTS: [&str; 3] =
 
 /// A moment in the zone in which it was written.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Moment(Time);
+pub struct Moment(Time);
 
 impl Moment {
     /// Reads RFC 3339.
     /// # Errors
     /// In Go's words.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         parse_time(RFC3339, text).map(Self)
     }
 
     /// The moment, whatever its zone.
-    pub(super) fn at(&self) -> Timestamp {
+    pub fn at(&self) -> Timestamp {
         self.0.moment()
     }
 
     /// The moment and the offset in which it was written.
-    pub(super) fn told(&self) -> OffsetTime {
+    pub fn told(&self) -> OffsetTime {
         OffsetTime { at: self.at(), offset: self.0.civil().offset().into() }
     }
 
     /// By a Go layout such as `2006-01-02 15:04:05 MST`.
-    pub(super) fn format(&self, layout: &str) -> String {
+    pub fn format(&self, layout: &str) -> String {
         self.0.format(layout)
     }
 }
@@ -59,7 +59,7 @@ impl<'de> Deserialize<'de> for Moment {
 impl Serialize for Moment {
     /// As upstream's API writes it: with three decimals, cut off, in the zone in which it was written.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.format("2006-01-02T15:04:05.000Z07:00"))
+        serializer.serialize_str(&rfc3339_millis(self.told()))
     }
 }
 
