@@ -12,8 +12,10 @@ pub(crate) mod series;
 mod server;
 pub(crate) mod stats;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::backend::balance::{Candidate, RoundRobin, better_of_two, least_busy};
 use crate::backend::queue::Queue;
@@ -156,7 +158,7 @@ impl Backend {
 
     /// Takes a slot on the next server. Servers in `tried` are taken only if no other is available.
     pub(crate) fn choose(self: &Arc<Self>, tried: &[u32], now_ms: u64) -> ServerChoice {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.turns.lock();
         let tier = Tier::of(self);
         let preferred = |s: &Server| tier.prefers(s);
         let untried = |s: &Server| !tried.contains(&s.id);
@@ -202,13 +204,13 @@ impl Backend {
 
     /// Takes a slot on this server if it is below its limit, whatever its health.
     pub(crate) fn free_slot_on(self: &Arc<Self>, server: &Server, now_ms: u64) -> Option<Slot> {
-        let _one_at_a_time = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.turns.lock();
         if server.is_full(now_ms) { None } else { self.slot_on(server) }
     }
 
     /// Takes a slot on this server if it is up and below its limit.
     pub(crate) fn choose_server(self: &Arc<Self>, id: u32, now_ms: u64) -> ServerChoice {
-        let _one_at_a_time = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.turns.lock();
         let position = self.servers.iter().position(|s| s.id == id && s.usable());
         match position {
             None => ServerChoice::NoneAvailable,
@@ -278,7 +280,7 @@ impl Backend {
         let looks_split =
             nodes.peek().is_some() && nodes.all(is_complete) && !self.is_one_cluster();
         let interval = self.usable().map(|s| s.check.interval).max().unwrap_or_default();
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let since_ms = looks_split.then(|| state.looks_split_since_ms.unwrap_or(now_ms));
         state.looks_split_since_ms = since_ms;
         let lasted = |since_ms| u128::from(now_ms.saturating_sub(since_ms));
@@ -289,7 +291,7 @@ impl Backend {
     /// Updates whether the backend is up; true for a change.
     pub(crate) fn refresh(&self, now_ms: u64) -> bool {
         let down = self.usable().next().is_none();
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.down == down {
             return false;
         }
@@ -308,7 +310,7 @@ impl Backend {
             let n = self.usable().filter(|s| s.options.backup == backup && s.weight() > 0).count();
             u32::try_from(n).unwrap_or(u32::MAX)
         };
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         let since_ms = now_ms.saturating_sub(state.changed_ms);
         let down_now = if state.down { since_ms } else { 0 };
         let tier = Tier::of(self);

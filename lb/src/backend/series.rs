@@ -1,7 +1,8 @@
 //! Requests, errors and response times of a backend over the last hour, in steps of ten seconds.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::backend::stats::{BUCKETS, Counters, Time, Totals, quantile_us};
 
@@ -76,20 +77,16 @@ pub(crate) struct History(Mutex<Series>);
 impl History {
     /// Adds a point; to be called every ten seconds.
     pub(crate) fn step(&self, counters: &Counters) {
-        self.lock().step(counters.raw(), counters.histogram(Time::Response).counts);
+        self.0.lock().step(counters.raw(), counters.histogram(Time::Response).counts);
     }
 
     /// Clears the series; later points count from the present counters.
     pub(crate) fn reset(&self, counters: &Counters) {
-        self.lock().reset(counters.raw(), counters.histogram(Time::Response).counts);
+        self.0.lock().reset(counters.raw(), counters.histogram(Time::Response).counts);
     }
 
     pub(crate) fn series(&self) -> Series {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Series> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().clone()
     }
 }
 

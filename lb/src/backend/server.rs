@@ -1,10 +1,11 @@
 //! One server: its address, weight, limits and state, as checks, traffic and operators set them.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use parking_lot::{Mutex, MutexGuard};
 use tocsin_service::health::Member;
 
 use crate::backend::health::{CheckResult, CheckStatus, Health, HealthTransition};
@@ -345,7 +346,7 @@ impl Server {
     }
 
     fn lock(&self) -> MutexGuard<'_, ServerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Clears the size of its cluster until the next check: a node that does not answer would else be preferred to those whose

@@ -2,7 +2,8 @@
 //! sum the shards.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::backend::failure::Failure;
 
@@ -414,13 +415,13 @@ impl Counters {
 
     /// Sums since the last [`Counters::clear`].
     pub(crate) fn totals(&self) -> Totals {
-        self.raw().since(&lock(&self.baseline))
+        self.raw().since(&self.baseline.lock())
     }
 
     /// Clears the maxima, and with `all` every sum.
     pub(crate) fn clear(&self, all: bool) {
         self.peak.store(self.current(), Relaxed);
-        let mut meters = lock(&self.meters);
+        let mut meters = self.meters.lock();
         meters.sessions.max = meters.sessions.rate;
         meters.requests.max = meters.requests.rate;
         drop(meters);
@@ -428,14 +429,14 @@ impl Counters {
             spread.recent.max.0.store(0, Relaxed);
         }
         if all {
-            *lock(&self.baseline) = self.raw();
+            *self.baseline.lock() = self.raw();
         }
     }
 
     /// Samples the rates; to be called ten times a second.
     pub(crate) fn sample(&self) {
         let raw = self.raw();
-        let mut meters = lock(&self.meters);
+        let mut meters = self.meters.lock();
         meters.sessions.sample(raw.total);
         meters.requests.sample(raw.requests);
     }
@@ -444,13 +445,13 @@ impl Counters {
     pub(crate) fn restore(&self, of: impl Fn(&str) -> u64) {
         self.shards[0].restore(of);
         let raw = self.raw();
-        let mut meters = lock(&self.meters);
+        let mut meters = self.meters.lock();
         meters.sessions = Meter::from(raw.total);
         meters.requests = Meter::from(raw.requests);
     }
 
     pub(crate) fn meters(&self) -> Meters {
-        lock(&self.meters).clone()
+        self.meters.lock().clone()
     }
 }
 
@@ -466,10 +467,6 @@ pub(crate) fn quantile_us(counts: &[u64; BUCKETS], per_mille: u64) -> u64 {
         }
     }
     0
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_service::clock::local_zone;
 
 /// Bytes that are kept of each message.
@@ -39,7 +39,7 @@ struct Captures {
 impl CapturedErrors {
     /// Replaces the last one of the same proxy.
     pub(crate) fn keep(&self, mut captured: Captured) {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         captured.bytes.truncate(CAPTURE_BYTES_MAX);
         let number = kept.count;
         kept.count += 1;
@@ -49,7 +49,7 @@ impl CapturedErrors {
 
     /// Output of `show errors`, limited to the proxy `name` if given.
     pub(crate) fn text(&self, name: Option<&str>, now: Timestamp) -> String {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.lock();
         let mut out = format!("Total events captured on [{}] : {}\n", date(now), kept.count);
         let wanted = |(proxy, _): &&(String, bool)| name.is_none_or(|name| name == proxy);
         for key in kept.events.keys().filter(wanted) {

@@ -3,9 +3,11 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::wire::WeakWire;
 
@@ -80,12 +82,12 @@ pub(crate) struct ConnectionInfo {
 
 impl Watch {
     pub(crate) fn info(&self) -> ConnectionInfo {
-        lock(&self.info).clone()
+        self.info.lock().clone()
     }
 
     /// Notes a new connection to `frontend`.
     pub(crate) fn accepted(&self, frontend: &str) {
-        frontend.clone_into(&mut lock(&self.info).frontend);
+        frontend.clone_into(&mut self.info.lock().frontend);
         self.awaits_first_request();
     }
 
@@ -105,7 +107,7 @@ impl Watch {
 
     /// Notes the client that is served on `wire`.
     pub(crate) fn serves(&self, wire: WeakWire, describe: impl FnOnce(&mut ConnectionInfo)) {
-        describe(&mut lock(&self.info));
+        describe(&mut self.info.lock());
         self.client.get_or_init(|| wire);
     }
 
@@ -185,7 +187,7 @@ impl Watch {
     /// Wakes the connection; the first reason is kept.
     pub(crate) fn fire(&self, why: Fired) {
         if self.fired.compare_exchange(0, why as u8, Relaxed, Relaxed).is_ok() {
-            let waker = lock(&self.waker).clone();
+            let waker = self.waker.lock().clone();
             if let Some(waker) = waker {
                 waker.wake();
             }
@@ -202,7 +204,7 @@ impl Watch {
 
     /// Sets the task to wake.
     pub(crate) fn register(&self, waker: &Waker) {
-        let mut kept = lock(&self.waker);
+        let mut kept = self.waker.lock();
         if kept.as_ref().is_none_or(|k| !k.will_wake(waker)) {
             *kept = Some(waker.clone());
         }
@@ -237,8 +239,8 @@ impl Register {
     pub(crate) fn add(self: &Arc<Self>) -> Registered {
         let watch = Arc::new(Watch::default());
         let entry = Entry { watch: watch.clone(), state: 0, since_ms: 0, body_since_ms: None };
-        let mut entries = lock(&self.entries);
-        let index = match lock(&self.free).pop() {
+        let mut entries = self.entries.lock();
+        let index = match self.free.lock().pop() {
             Some(index) => {
                 entries[index] = Some(entry);
                 index
@@ -253,7 +255,7 @@ impl Register {
 
     /// Wakes every connection whose phase has timed out, at `now_ms` of uptime.
     pub(crate) fn sweep(&self, now_ms: u64) {
-        for entry in lock(&self.entries).iter_mut().flatten() {
+        for entry in self.entries.lock().iter_mut().flatten() {
             let state = entry.watch.state.load(Relaxed);
             let awaits_body = state & 0xff == Phase::Body as u64;
             entry.body_since_ms = awaits_body.then(|| entry.body_since_ms.unwrap_or(now_ms));
@@ -278,7 +280,7 @@ impl Register {
         gives: impl Fn(&str) -> bool,
     ) -> u64 {
         let mut gone = 0;
-        for entry in lock(&self.entries).iter().flatten() {
+        for entry in self.entries.lock().iter().flatten() {
             let state = entry.watch.state.load(Relaxed);
             let phase = state & 0xff;
             let waits = phase == Phase::Idle as u64 || phase == Phase::Head as u64;
@@ -289,7 +291,7 @@ impl Register {
                 .is_some_and(|since| 10 * patience_ms <= now_ms.saturating_sub(since));
             if (waits && stalled || slow_body)
                 && entry.watch.fired().is_none()
-                && gives(&lock(&entry.watch.info).frontend)
+                && gives(&entry.watch.info.lock().frontend)
             {
                 entry.watch.fire(Fired::Evicted);
                 gone += 1;
@@ -301,7 +303,7 @@ impl Register {
     /// Ends the connections that a stop need not wait for: those without a request, and those whose
     /// client has left.
     pub(crate) fn drain(&self, now_ms: u64) {
-        for entry in lock(&self.entries).iter().flatten() {
+        for entry in self.entries.lock().iter().flatten() {
             let watch = &entry.watch;
             let is_silent = watch.state.load(Relaxed) == entry.state
                 && now_ms.saturating_sub(entry.since_ms) >= FIRST_REQUEST_GRACE_MS;
@@ -316,19 +318,15 @@ impl Register {
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Watch>> {
-        lock(&self.entries).iter().flatten().map(|e| e.watch.clone()).collect()
+        self.entries.lock().iter().flatten().map(|e| e.watch.clone()).collect()
     }
 }
 
 impl Drop for Registered {
     fn drop(&mut self) {
-        lock(&self.register.entries)[self.index] = None;
-        lock(&self.register.free).push(self.index);
+        self.register.entries.lock()[self.index] = None;
+        self.register.free.lock().push(self.index);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

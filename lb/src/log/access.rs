@@ -1,10 +1,11 @@
 //! Lines of the access log, one for each stream, in HAProxy's format or as JSON. Workers fill buffers, which a [`Sink`] writes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use parking_lot::{Mutex, MutexGuard};
 use tocsin_service::clock::local_zone;
 
 use crate::config::{Log, LogFormat, LogLevel};
@@ -112,18 +113,18 @@ impl AccessLog {
     pub(crate) fn switch(&self, sink: Sink, writer: Writer) {
         let sink = Arc::new(sink);
         for buffer in &self.buffers {
-            let mut buffer = lock(buffer);
+            let mut buffer = buffer.lock();
             self.hand_over(&mut buffer);
             buffer.parts = vec![Vec::new(); sink.targets().len()];
             buffer.sink = sink.clone();
         }
         // The old writer ends by itself after the last line.
-        *lock(&self.writer) = Some(writer);
+        *self.writer.lock() = Some(writer);
     }
 
     /// The writer's thread, to be joined after the log was dropped.
     pub(crate) fn take_writer(&self) -> Option<Writer> {
-        lock(&self.writer).take()
+        self.writer.lock().take()
     }
 
     pub(crate) fn dropped(&self) -> u64 {
@@ -141,7 +142,7 @@ impl AccessLog {
     }
 
     fn buffer(&self, worker: usize) -> MutexGuard<'_, Buffer> {
-        lock(&self.buffers[worker.min(self.buffers.len() - 1)])
+        self.buffers[worker.min(self.buffers.len() - 1)].lock()
     }
 
     pub(crate) fn line(&self, worker: usize, line: &AccessLine<'_>) {
@@ -241,10 +242,6 @@ impl AccessLog {
             sink.write(target, bytes);
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl DateTexts {

@@ -1,7 +1,7 @@
 //! What is done over and over while clients are served: a table of jobs, and how often each is due.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use jiff::SignedDuration;
@@ -88,7 +88,7 @@ fn make_room(lb: &Balancer, now_ms: u64) {
 fn sample_load(lb: &Balancer, now_ms: u64) {
     let topology = lb.topology.load();
     let bytes = topology.frontends.iter().map(|f| f.counters.raw().bytes_out).sum();
-    let mut load = lb.process.load.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut load = lb.process.load.lock();
     load.sample(now_ms, cpu_us(), lb.threads.count as u64, bytes);
     drop(load);
     // A wall clock that was set is followed.

@@ -18,8 +18,10 @@ mod unavailable;
 mod upstream;
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+
+use parking_lot::Mutex;
 
 use crate::backend::idle::IdlePool;
 use crate::state::Balancer;
@@ -41,8 +43,8 @@ impl Worker {
     }
 
     /// Its idle connections to servers.
-    pub(crate) fn pool(&self) -> std::sync::MutexGuard<'_, IdlePool> {
-        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn pool(&self) -> parking_lot::MutexGuard<'_, IdlePool> {
+        self.pool.lock()
     }
 }
 

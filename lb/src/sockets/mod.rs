@@ -5,8 +5,9 @@ pub(crate) mod inherit;
 pub(crate) mod listen;
 
 use std::net::TcpListener;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -59,7 +60,7 @@ pub(crate) struct Sockets {
 
 impl Sockets {
     fn lock(&self) -> MutexGuard<'_, Vec<ListeningSocket>> {
-        self.bound.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bound.lock()
     }
 
     /// Sets the queues from which workers take sockets.

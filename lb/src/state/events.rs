@@ -1,7 +1,5 @@
 //! What happened lately: for the log, the page and the API, in HAProxy's words where HAProxy has some.
 
-use std::sync::PoisonError;
-
 use crate::backend::health::HealthTransition;
 use crate::backend::{Backend, HealthChange, Server};
 use crate::http::watch::Fired;
@@ -34,7 +32,7 @@ impl Balancer {
 
     /// Remembers what was logged otherwise.
     pub(crate) fn remember(&self, who: &str, text: String) {
-        let mut events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut events = self.events.lock();
         if events.len() == EVENTS_MAX {
             events.pop_front();
         }
@@ -43,7 +41,7 @@ impl Balancer {
 
     /// Remembered events, the newest first.
     pub(crate) fn events(&self) -> Vec<Event> {
-        let events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.events.lock();
         events.iter().rev().cloned().collect()
     }
 

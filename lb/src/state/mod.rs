@@ -14,11 +14,12 @@ mod state_file;
 pub(crate) mod token;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_service::health::refusals::Refusals;
 use tocsin_service::host::Loops;
 use tokio::sync::Notify;

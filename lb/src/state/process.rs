@@ -1,11 +1,11 @@
 //! The process around the balancer: how it was started, and how far it is with its end.
 
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::{env, io};
 
 use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

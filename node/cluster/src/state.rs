@@ -1,10 +1,11 @@
 //! All records of a node behind one lock: merges, digests, expiry.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tocsin_service::metrics::{Counter, Registry, Summary};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_64;
@@ -12,7 +13,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::base::change::Change;
 use crate::base::hlc::{Hlc, from_ms, hlc_ms};
 use crate::base::keys::Keys;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::{Draft, Kind, Record, Stamp, fingerprint, key_hash, kind};
 
@@ -151,7 +151,7 @@ impl State {
         now_ms: i64,
         f: impl FnOnce(&mut Writer<'_>) -> R,
     ) -> (R, Vec<Change>) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         let mut writer = Writer {
             inner: &mut inner,
             counts: &self.counts,
@@ -166,14 +166,14 @@ impl State {
 
     /// Merges a record from disk or from a peer.
     pub(crate) fn merge(&self, record: &Record, now_ms: i64) -> Merged {
-        lock(&self.inner).merge(&mut record.clone(), now_ms, &self.counts)
+        self.inner.lock().merge(&mut record.clone(), now_ms, &self.counts)
     }
 
     /// Merges records under one lock; returns the newer ones.
     pub(crate) fn merge_all(&self, records: Vec<Record>, now_ms: i64) -> Vec<Change> {
         tocsin_service::host::progress();
 
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         let mut won = Vec::with_capacity(records.len());
         for record in records {
             won.extend(inner.merge_newer(record, now_ms, &self.counts));
@@ -183,7 +183,7 @@ impl State {
 
     /// Removes expired records from digests and tables.
     pub(crate) fn expire(&self, now_ms: i64) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         for (kind, slot) in inner.kinds.iter_mut().filter(|(_, slot)| slot.next_expiry <= now_ms) {
             let begun = mono::now();
             self.counts.expired.add(slot.expire(now_ms));
@@ -200,7 +200,7 @@ impl State {
 
     /// Whether records of this size have expired or been evicted since the last such answer.
     pub(crate) fn has_removed(&self, bytes: usize) -> bool {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         let has_removed =
             inner.kinds.values().map(|slot| slot.removed_bytes).sum::<usize>() >= bytes;
 
@@ -229,7 +229,7 @@ impl State {
         });
 
         for record in expired.iter().filter_map(|key| table.read(key)) {
-            lock(&self.inner).slot(kind::ALERT).remove(&record.key);
+            self.inner.lock().slot(kind::ALERT).remove(&record.key);
 
             if let Some(expires_at_ms) = table.kept_until(&record, now_ms) {
                 let merged_at_ms = now_ms.max(hlc_ms(record.stamp.hlc));
@@ -241,22 +241,23 @@ impl State {
     /// A time above that of all stamps seen, for status that is sent beside records.
     pub(crate) fn next_hlc(&self, now_ms: i64) -> u64 {
         // On a copy: a starting node has not compared its clock yet.
-        lock(&self.inner).hlc.clone().next(now_ms)
+        self.inner.lock().hlc.clone().next(now_ms)
     }
 
     /// Kinds of records here, smallest first.
     pub(crate) fn kinds(&self) -> Vec<Kind> {
-        lock(&self.inner).kinds.keys().copied().collect()
+        self.inner.lock().kinds.keys().copied().collect()
     }
 
     /// Root digest of each kind. That of an empty kind is 0, as for an unknown one.
     pub(crate) fn roots(&self) -> Vec<(Kind, u64)> {
-        lock(&self.inner).kinds.iter().map(|(kind, slot)| (*kind, root(&slot.digests))).collect()
+        self.inner.lock().kinds.iter().map(|(kind, slot)| (*kind, root(&slot.digests))).collect()
     }
 
     /// Digests of all buckets of a kind; zeros for an unknown one.
     pub(crate) fn buckets(&self, kind: Kind) -> Vec<u64> {
-        lock(&self.inner)
+        self.inner
+            .lock()
             .kinds
             .get(&kind)
             .map_or_else(|| vec![0; BUCKETS], |slot| slot.digests.clone())
@@ -301,7 +302,7 @@ impl State {
     }
 
     fn table(&self, kind: Kind) -> Option<Arc<dyn Table>> {
-        lock(&self.inner).kinds.get(&kind).map(|slot| Arc::clone(&slot.table))
+        self.inner.lock().kinds.get(&kind).map(|slot| Arc::clone(&slot.table))
     }
 }
 
@@ -591,18 +592,18 @@ impl OpaqueTable {
 
 impl Table for OpaqueTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        lock(&self.records).get(key).map(|(stamp, expires, _)| (*stamp, *expires))
+        self.records.lock().get(key).map(|(stamp, expires, _)| (*stamp, *expires))
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let key = Bytes::copy_from_slice(&record.key);
         let body = Bytes::copy_from_slice(&record.body);
-        lock(&self.records).insert(key, (record.stamp, record.expires_at_ms, body));
+        self.records.lock().insert(key, (record.stamp, record.expires_at_ms, body));
         Ok(())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        let records = lock(&self.records);
+        let records = self.records.lock();
         let (key, (stamp, expires_at_ms, body)) = records.get_key_value(key)?;
         Some(Record {
             kind: self.kind,
@@ -614,13 +615,13 @@ impl Table for OpaqueTable {
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for (key, (stamp, expires, _)) in lock(&self.records).iter() {
+        for (key, (stamp, expires, _)) in self.records.lock().iter() {
             visit(key, *stamp, *expires);
         }
     }
 
     fn remove(&self, key: &[u8]) {
-        lock(&self.records).remove(key);
+        self.records.lock().remove(key);
     }
 }
 

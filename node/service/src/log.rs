@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 
 use crate::host::real_uptime;
@@ -87,7 +87,7 @@ impl LogQueue {
             Priority::Fatal => ORDINARY_MAX_BYTES + 2 * RESERVE_BYTES,
         };
 
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.bytes >= limit {
             return state.count_dropped(lines.as_bytes());
         }
@@ -116,7 +116,7 @@ impl LogQueue {
         &'static self,
         write: impl FnMut(&[u8]) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if !state.has_writer {
             let thread = std::thread::Builder::new().name("tocsin-stderr".to_owned());
             thread.spawn(move || self.write_all(write))?;
@@ -127,29 +127,29 @@ impl LogQueue {
 
     /// Waits until the queue is empty, but no longer than `patience`.
     pub fn flush(&'static self, patience: Duration) {
-        if self.lock().bytes > 0 && self.start_writer().is_err() {
+        if self.state.lock().bytes > 0 && self.start_writer().is_err() {
             // Without a thread, this is the only way to say why the process ends.
             self.write_here();
         }
 
-        drop(self.written.wait_timeout_while(self.lock(), patience, |state| state.bytes > 0));
+        self.written.wait_while_for(&mut self.state.lock(), |state| state.bytes > 0, patience);
     }
 
     /// Writes the queue on this thread. Only for a process whose writer has not started.
     pub fn write_here(&self) {
-        let chunks = std::mem::take(&mut self.lock().chunks);
+        let chunks = std::mem::take(&mut self.state.lock().chunks);
         let _unwritable = chunks.iter().try_for_each(|chunk| write_to_stderr(chunk));
-        self.lock().bytes = 0;
+        self.state.lock().bytes = 0;
     }
 
     /// The number of lines that were lost since the start.
     pub fn dropped(&self) -> u64 {
-        self.lock().dropped
+        self.state.lock().dropped
     }
 
     /// Whether the stream takes nothing, or lines were lost within the last minute.
     pub fn is_in_trouble(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let age = |at: Duration| real_uptime().saturating_sub(at);
 
         state.writing_since.is_some_and(|at| age(at) >= STALLED_AFTER)
@@ -162,7 +162,7 @@ impl LogQueue {
             let chunk = self.next_chunk();
             let result = write(&chunk);
 
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.bytes -= chunk.len();
             state.writing_since = None;
             if result.is_err() {
@@ -187,15 +187,11 @@ impl LogQueue {
     }
 
     fn next_chunk(&self) -> Vec<u8> {
-        let state = self.queued.wait_while(self.lock(), |state| state.chunks.is_empty());
-        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.queued.wait_while(&mut state, |state| state.chunks.is_empty());
 
         state.writing_since = Some(real_uptime());
         state.chunks.pop_front().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -12,10 +12,12 @@ mod text;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub use format::Format;
 pub use histogram::{Buckets, Histogram, Observations};
@@ -139,7 +141,7 @@ impl<M: Metric> Family<M> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Children<M>> {
-        self.children.lock().unwrap_or_else(PoisonError::into_inner)
+        self.children.lock()
     }
 }
 
@@ -299,7 +301,7 @@ impl Registry {
 
     /// Runs `hook` before each rendering: there, gauges are set from state kept elsewhere.
     pub fn before_render(&self, hook: impl Fn() + Send + Sync + 'static) {
-        self.hooks.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(hook));
+        self.hooks.lock().push(Box::new(hook));
     }
 
     /// All families in the classic text format.
@@ -311,7 +313,7 @@ impl Registry {
     /// A scrape of the families whose names are wanted.
     #[must_use]
     pub fn render(&self, format: Format, is_wanted: impl Fn(&str) -> bool) -> Vec<u8> {
-        for hook in self.hooks.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for hook in self.hooks.lock().iter() {
             hook();
         }
         let families = self.lock();
@@ -348,7 +350,7 @@ impl Registry {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Box<str>, Arc<dyn AnyFamily>>> {
-        self.families.lock().unwrap_or_else(PoisonError::into_inner)
+        self.families.lock()
     }
 }
 

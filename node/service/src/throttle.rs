@@ -1,9 +1,9 @@
 //! A rate limit for log lines that clients can cause.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const WINDOW: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ impl LogThrottle {
         key.hash(&mut hasher);
         let key = hasher.finish();
 
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         recent.retain(|(_, at)| now.duration_since(*at) < WINDOW);
 
         let is_admitted = recent.len() < LINES_MAX && recent.iter().all(|(other, _)| *other != key);

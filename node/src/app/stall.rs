@@ -9,9 +9,8 @@
 //!
 //! After a short stall, a node that has its peers' records can tell whether a resolution is outdated.
 
-use std::sync::{Mutex, PoisonError};
-
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_core::{alert::Times, time};
 use tocsin_service::web::Peer;
 use tokio::time::{Duration, Instant};
@@ -43,7 +42,7 @@ impl Stalls {
     }
 
     fn is_suspicious(&self, count: u64, now: Instant) -> bool {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         if count != state.seen {
             state.seen = count;
             state.suspicious_until = Some(now + SUSPICION);

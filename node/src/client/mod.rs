@@ -17,11 +17,12 @@ mod wire;
 
 use std::error::Error as StdError;
 use std::hash::{Hash as _, Hasher};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::body::Incoming;
 use hyper_util::client::legacy;
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use tocsin_service::clock::{Clock, SystemClock};
 use tocsin_service::host::files::{self, Unreadable};
@@ -308,7 +309,7 @@ impl Client {
 
     /// The pool of connections; a new one when a TLS file has changed.
     async fn connections(&self) -> Result<Connections, BuildError> {
-        let lock = || self.transport.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.transport.lock();
         if !tls::has_files(&self.config.tls)
             && let Some(transport) = &*lock()
         {

@@ -2,7 +2,7 @@
 //! Source: Go's `oauth2/clientcredentials` and prometheus/common's JWT source.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use http::Method;
 use http::header::{AUTHORIZATION, HeaderValue};
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use ring::rand::SystemRandom;
 use ring::signature::{self, RsaKeyPair};
 use rustls::pki_types::PrivateKeyDer;
@@ -161,8 +162,8 @@ impl Tokens {
         Ok(Token { authorization, expires_at, secret })
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, TokenState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, TokenState> {
+        self.state.lock()
     }
 
     /// Sends the client's secret by HTTP Basic and, when that is rejected, in the body; later requests use what worked.

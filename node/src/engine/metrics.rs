@@ -1,10 +1,11 @@
 //! The engine's counters, registered for `/metrics` from the start.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_core::ledger::DropCause;
 use tocsin_core::mute::Suppression;
 use tocsin_service::metrics::{
@@ -288,7 +289,7 @@ impl EngineCounters {
 
     /// Notifications begun for a receiver, and those of them that were given up.
     pub(in crate::engine) fn notifications(&self, receiver: &str) -> [u64; 2] {
-        let known = lock(&self.integrations.known);
+        let known = self.integrations.known.lock();
         let own = known.iter().filter(|((_, name), _)| **name == *receiver);
         own.fold([0, 0], |[begun, failed], (_, one)| {
             [begun + one.own_begun.get(), failed + one.own_failed.get()]
@@ -450,7 +451,7 @@ impl IntegrationFamilies {
     }
 
     fn of(&self, kind: &'static str, receiver: &str) -> Arc<IntegrationMetrics> {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         let one = known.entry((kind, receiver.into())).or_insert_with(|| {
             let labels = [kind, receiver];
             Arc::new(self.with(if self.named { &labels } else { &labels[..1] }))
@@ -517,8 +518,4 @@ impl IntegrationMetrics {
         }
         self.own_failed.inc();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,10 +12,11 @@ mod output;
 mod shape;
 mod webhook;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tocsin_cluster::Cluster;
 use tocsin_service::clock::Clock;
 use tocsin_service::host;
@@ -153,7 +154,7 @@ impl Recorder {
     pub(crate) async fn close(&self) {
         let Some(active) = &self.0 else { return };
         active.close.send_replace(true);
-        let ended = active.ended.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let ended = active.ended.lock().take();
         if let Some(ended) = ended {
             // The channel ends when the thread drops it; after the timeout the rest of the queue is lost.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, ended).await;

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use parking_lot::Mutex;
 use tocsin_service::clock::local_zone;
 use tocsin_template::{Function, Functions, Limits, Type, Value, standard};
 use tracing::warn;
@@ -389,8 +390,8 @@ impl RouteLabels {
         Ok(())
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, LabelState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, LabelState> {
+        self.state.lock()
     }
 }
 

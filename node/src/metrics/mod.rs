@@ -5,13 +5,11 @@ mod cluster;
 mod engine;
 mod process;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use http::{Method, StatusCode};
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_cluster::{ClusterFacts, View};
 use tocsin_service::certificate::{self, Expiry};
 use tocsin_service::health::{self, Finding};
@@ -164,7 +162,7 @@ impl Metrics {
         method: &'static str,
         status: StatusCode,
     ) -> Arc<Histogram> {
-        let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self.used.lock();
         let is_it = |one: &&Used| {
             one.status == status && std::ptr::eq(one.handler, handler) && one.method == method
         };
@@ -205,7 +203,7 @@ impl Metrics {
         names: &[&str],
         snapshot: impl FnOnce() -> Snapshot,
     ) -> Vec<u8> {
-        let _alone = self.scraping.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.scraping.lock();
         self.show(&snapshot());
         let is_wanted = |name: &str| names.is_empty() || names.contains(&name);
         let body = self.registry.render(format, is_wanted);

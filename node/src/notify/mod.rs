@@ -11,10 +11,11 @@ mod support;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 use tocsin_core::label::Labels;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::{DataValue, Reason};
@@ -298,13 +299,13 @@ impl Context {
 
     /// What the service counted the last attempt's requests by.
     pub(crate) fn destination(&self) -> Option<u64> {
-        *self.destination.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.destination.lock()
     }
 
     /// How long the request of the attempt that `began` then has run. The time in a queue for the
     /// connections of a mail server does not count.
     pub(crate) fn request_age(&self, began: Instant) -> Duration {
-        let queued_until = *self.queued_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let queued_until = *self.queued_until.lock();
         queued_until.map_or(began, |until| until.max(began)).elapsed()
     }
 
@@ -316,17 +317,17 @@ impl Context {
     }
 
     fn set_queued_until(&self, until: Instant) {
-        *self.queued_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
+        *self.queued_until.lock() = Some(until);
     }
 
     /// Keeps a receiver's data for further attempts, though this one may fail.
     fn keep(&self, data: &ReceiverData) {
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(data.clone());
+        *self.kept.lock() = Some(data.clone());
     }
 
     /// What an attempt before has kept.
     pub(crate) fn kept(&self) -> Option<ReceiverData> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.kept.lock().clone()
     }
 }
 
@@ -578,7 +579,7 @@ impl Notifier {
         context: &Context,
         work: impl Future<Output = Result<Sent, SendError>>,
     ) -> Result<Sent, SendError> {
-        *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *context.destination.lock() = None;
         let outcome = |result| match result {
             Err(error) if Built::is(&error) => Ok(Sent::default()),
             result => result.map_err(|error| error.scrubbed(|text| self.parts.scrub(text))),

@@ -2,8 +2,9 @@
 //! again may go on, then the oldest connection is closed.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Duration, Instant};
 
 /// How long a client may read an answer before it counts as slow.
@@ -64,7 +65,7 @@ impl GetLimit {
     }
 
     fn lock(&self) -> MutexGuard<'_, Running> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 }
 
@@ -95,11 +96,11 @@ mod tests {
         for n in 0..6 {
             let now = start + 2 * PATIENCE * u32::try_from(n).unwrap();
             let list = Arc::clone(&closed);
-            let place = gets.enter(now, move || list.lock().unwrap().push(n)).unwrap();
+            let place = gets.enter(now, move || list.lock().push(n)).unwrap();
             place.send(now);
             places.push(place);
         }
-        assert_eq!(*closed.lock().unwrap(), [0, 1]);
+        assert_eq!(*closed.lock(), [0, 1]);
         drop(places);
         assert!(gets.lock().places.is_empty() && gets.lock().slow.is_empty());
     }

@@ -1,8 +1,9 @@
 //! The expressions that templates use, compiled once.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tocsin_go::regex::{BadRegex, Search};
 
 /// More are not kept: templates use the same few again and again.
@@ -13,7 +14,7 @@ const CACHE_MAX: usize = 256;
 /// Go's.
 pub(crate) fn compile(text: &str) -> Result<Arc<Search>, BadRegex> {
     static CACHE: Mutex<Option<HashMap<String, Arc<Search>>>> = Mutex::new(None);
-    let lock = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let lock = || CACHE.lock();
     if let Some(found) = lock().get_or_insert_default().get(text) {
         return Ok(found.clone());
     }

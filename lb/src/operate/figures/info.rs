@@ -132,7 +132,7 @@ fn values(lb: &Balancer) -> HashMap<&'static str, String> {
     let bytes_out = sum(|f| f.counters.totals().bytes_out);
     let node = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let number = |n: u64| n.to_string();
-    let load = *lb.process.load.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let load = *lb.process.load.lock();
     let rate_limit = u64::from(lb.admission.rate.load(Relaxed));
     HashMap::from([
         ("Name", "HAProxy".to_owned()),

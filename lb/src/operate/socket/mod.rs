@@ -4,9 +4,10 @@ mod bind;
 mod commands;
 mod show;
 
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::AbortHandle;
@@ -32,7 +33,7 @@ pub(crate) fn stop(lb: &Balancer) {
 }
 
 fn listening(lb: &Balancer) -> MutexGuard<'_, Option<AbortHandle>> {
-    lb.process.admin_listens.lock().unwrap_or_else(PoisonError::into_inner)
+    lb.process.admin_listens.lock()
 }
 
 async fn listen(lb: Arc<Balancer>, (listener, options): PlacedSocket) {

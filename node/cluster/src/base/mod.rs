@@ -6,7 +6,6 @@ pub(crate) mod clocks;
 pub(crate) mod error;
 pub(crate) mod hlc;
 pub(crate) mod keys;
-pub(crate) mod lock;
 pub(crate) mod mono;
 pub(crate) mod options;
 pub(crate) mod record;

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use tocsin_service::optional;
 use tracing::error;
-
-use crate::base::lock::lock;
 
 /// The files of the data directory that this run could not read, each with the cause.
 #[derive(Clone, Debug, Default)]
@@ -24,19 +23,19 @@ impl UnreadableFiles {
             "cannot read a stored file; starting without it; repair the cause and restart the node"
         );
 
-        lock(&self.0).insert(path.to_owned(), error.to_string());
+        self.0.lock().insert(path.to_owned(), error.to_string());
     }
 
     /// Whether the file must stay as it is.
     #[must_use]
     pub fn contains(&self, path: &Path) -> bool {
-        lock(&self.0).contains_key(path)
+        self.0.lock().contains_key(path)
     }
 
     /// A line for each file, with the cause.
     #[must_use]
     pub fn causes(&self) -> Vec<String> {
-        lock(&self.0).iter().map(|(path, cause)| format!("{}: {cause}", path.display())).collect()
+        self.0.lock().iter().map(|(path, cause)| format!("{}: {cause}", path.display())).collect()
     }
 
     /// Reads a file without which a node can start. The text is empty if the file is absent,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use tracing::info;
 
 use super::Core;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::members::view::MemberState;
 use crate::wire::message::{Forget, ForgetResponse, Message};
@@ -125,7 +124,7 @@ impl Core {
     }
 
     fn member_names(&self) -> Vec<String> {
-        let members = lock(&self.members);
+        let members = self.members.lock();
         let met = members.peers.iter().filter(|(_, peer)| peer.state != MemberState::Left);
         let stored = members.stored.iter().map(|(name, _)| name);
 

@@ -6,7 +6,6 @@ use tracing::{error, info};
 
 use super::Core;
 use crate::base::error::ClusterError;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Trust;
 use crate::members::credentials::Credentials;
@@ -29,7 +28,7 @@ impl Core {
     pub(crate) fn load_trust(&self, trust: &Trust) -> Result<(), ClusterError> {
         let tls = Arc::new(Tls::new(trust, &self.options.label)?);
 
-        let mut keyring = lock(&self.net.keyring);
+        let mut keyring = self.net.keyring.lock();
         if let Some(previous) = &keyring.tls {
             // A node that lists only its peers' certificates never passes this check.
             if let (None, Some(why)) = (&previous.summary.objection, &tls.summary.objection) {
@@ -52,14 +51,14 @@ impl Core {
 
     pub(crate) fn update_trust(&self, read: Result<Trust, String>) {
         let loaded = read.and_then(|trust| {
-            if trust == lock(&self.net.keyring).trust {
+            if trust == self.net.keyring.lock().trust {
                 return Ok(());
             }
             self.load_trust(&trust).map_err(|error| error.to_string())
         });
 
         let error = loaded.err();
-        let previous = std::mem::replace(&mut lock(&self.net.keyring).error, error.clone());
+        let previous = std::mem::replace(&mut self.net.keyring.lock().error, error.clone());
         if error.is_some() && (self.net.may_log("credentials") || previous.is_none()) {
             error!(
                 error,
@@ -76,14 +75,14 @@ impl Core {
     }
 
     pub(crate) fn credentials(&self) -> Credentials {
-        let keyring = lock(&self.net.keyring);
+        let keyring = self.net.keyring.lock();
         let error = keyring.error.clone();
         let expiries = keyring.tls.iter().flat_map(|tls| tls.summary.expiries.clone()).collect();
         let mut seen = keyring.seen.clone();
         drop(keyring);
 
         let mut numbered = |status: &Status| Some(status.credentials.as_ref()?.numbered(&mut seen));
-        let all = lock(&self.members);
+        let all = self.members.lock();
         let mut members = vec![(all.me.name.clone(), numbered(&all.my_status))];
         for (name, peer) in &all.peers {
             match peer.state {

@@ -7,10 +7,11 @@ mod refusals;
 mod rounds;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tocsin_service::host::cadence::Cadence;
 use tocsin_service::metrics::Registry;
 use tokio::sync::{oneshot, watch};
@@ -19,7 +20,6 @@ use tracing::{info, warn};
 
 use crate::base::change::Change;
 use crate::base::clocks::Clocks;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Options;
 use crate::base::record::{self, Record};
@@ -196,12 +196,12 @@ impl Core {
 
     /// Links to all peers that have ever been connected.
     pub(crate) fn links(&self) -> Vec<Arc<Link>> {
-        lock(&self.links).values().cloned().collect()
+        self.links.lock().values().cloned().collect()
     }
 
     /// The link to a peer, made if absent.
     pub(crate) fn link(&self, id: &str) -> Arc<Link> {
-        let mut links = lock(&self.links);
+        let mut links = self.links.lock();
         Arc::clone(links.entry(id.to_owned()).or_insert_with(|| {
             Arc::new(Link::new(
                 id,
@@ -276,7 +276,7 @@ impl Core {
     pub(crate) fn with_members<R>(&self, f: impl FnOnce(&mut Members, Duration) -> R) -> R {
         let now = mono::now();
         // Published under the lock, so that no older view follows a newer one.
-        let mut members = lock(&self.members);
+        let mut members = self.members.lock();
         if self.counts.is_stalled(now) {
             // Nothing was received during the stall; the next tick requests a catch-up.
             members.restart_timers(now);
@@ -352,7 +352,7 @@ impl Core {
     }
 
     pub(crate) fn status(&self) -> Status {
-        lock(&self.members).my_status.clone()
+        self.members.lock().my_status.clone()
     }
 
     /// Notes an ingest gap that is over now: expired alerts count as firing for a while, since
@@ -392,7 +392,7 @@ impl Core {
             |member: &Member| !member.me && member.ready && member.state == MemberState::Live;
         let cold = !self.view.borrow().members.iter().any(is_ready);
         let now_ms =
-            self.machine_ms().saturating_sub(lock(&self.members).clock_offset().unwrap_or(0));
+            self.machine_ms().saturating_sub(self.members.lock().clock_offset().unwrap_or(0));
         let start_ms = now_ms.saturating_sub(ms(mono::now().saturating_sub(self.started_at)));
         let until_ms = now_ms.saturating_add(ms(self.options.expiry_hold));
         let mut ingest_gap = IngestGap::before(start_ms, until_ms);

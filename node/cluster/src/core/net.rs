@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +14,6 @@ use super::keyring::Keyring;
 use super::refusals::Refusals;
 use super::rounds::Rounds;
 use crate::base::error::Exit;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Logins;
 use crate::members::addresses::Addresses;
@@ -97,31 +97,31 @@ impl Net {
 
     /// Sends to every connected peer whose queue has room; returns their ids.
     pub(crate) fn send_to_all(&self, message: &Message) -> Vec<String> {
-        let controls = lock(&self.controls);
+        let controls = self.controls.lock();
         let told = controls.iter().filter(|(_, (_, tx))| tx.try_send(message.clone()).is_ok());
         told.map(|(id, _)| id.clone()).collect()
     }
 
     pub(crate) fn has_controls(&self) -> bool {
-        !lock(&self.controls).is_empty()
+        !self.controls.lock().is_empty()
     }
 
     /// Peers that recently did not answer a claim in time.
     pub(crate) fn slow(&self) -> HashSet<String> {
         let now = mono::now();
-        let mut slow = lock(&self.slow);
+        let mut slow = self.slow.lock();
         slow.retain(|_, until| now < *until);
         slow.keys().cloned().collect()
     }
 
     pub(crate) fn mark_slow(&self, ids: impl Iterator<Item = String>) {
         let until = mono::now() + SLOW_FOR;
-        lock(&self.slow).extend(ids.map(|id| (id, until)));
+        self.slow.lock().extend(ids.map(|id| (id, until)));
     }
 
     /// `None` on a simulated network, which needs no TLS.
     pub(crate) fn tls(&self) -> std::io::Result<Option<Arc<Tls>>> {
-        match lock(&self.keyring).tls.clone() {
+        match self.keyring.lock().tls.clone() {
             None if self.network.is_open() => Err(std::io::ErrorKind::NotConnected.into()),
             tls => Ok(tls),
         }
@@ -130,7 +130,7 @@ impl Net {
     /// Whether a message of this sort may be logged: once a minute.
     pub(crate) fn may_log(&self, what: &'static str) -> bool {
         let now = mono::now();
-        let mut logged = lock(&self.logged);
+        let mut logged = self.logged.lock();
         let due =
             logged.get(what).is_none_or(|at| Duration::from_secs(60) <= now.saturating_sub(*at));
         if due {

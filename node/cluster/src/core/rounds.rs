@@ -1,12 +1,11 @@
 //! Which digest syncs with each peer are finished, running or due.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::members::member::{SPLIT_FOR, StatusChange};
 use crate::members::view::MemberState;
@@ -34,7 +33,7 @@ struct Mark {
 
 impl Rounds {
     fn mark(&self, id: &str, f: impl FnOnce(&mut Mark)) {
-        f(lock(&self.marks).entry(id.to_owned()).or_default());
+        f(self.marks.lock().entry(id.to_owned()).or_default());
         self.changed.send_replace(());
     }
 
@@ -58,7 +57,7 @@ impl Rounds {
     }
 
     pub(crate) fn is_running(&self, id: &str) -> bool {
-        lock(&self.marks).get(id).is_some_and(|mark| mark.running)
+        self.marks.lock().get(id).is_some_and(|mark| mark.running)
     }
 
     pub(crate) fn finished(&self, id: &str, begun: Duration) {
@@ -84,19 +83,20 @@ impl Rounds {
 
     /// Whether a sync that started at `at` or later is finished.
     pub(crate) fn finished_since(&self, id: &str, at: Duration) -> bool {
-        lock(&self.marks).get(id).is_some_and(|mark| Some(at) <= mark.begun)
+        self.marks.lock().get(id).is_some_and(|mark| Some(at) <= mark.begun)
     }
 
     /// Whether this node has the peer's records and receives its new ones.
     pub(crate) fn is_synced(&self, id: &str) -> bool {
-        lock(&self.marks)
+        self.marks
+            .lock()
             .get(id)
             .is_some_and(|mark| mark.pushing_since.is_some() && mark.pushing_since <= mark.begun)
     }
 
     /// Peers with which a sync is due.
     pub(crate) fn due(&self) -> Vec<String> {
-        let marks = lock(&self.marks);
+        let marks = self.marks.lock();
         let due = marks
             .iter()
             .filter(|(_, mark)| mark.due_since.is_some() && mark.begun < mark.due_since);
@@ -105,7 +105,7 @@ impl Rounds {
 
     /// Whether a peer came back in the last hour and its records have not come since.
     pub(crate) fn lacks_records(&self, now: Duration) -> bool {
-        lock(&self.marks).values().any(|mark| {
+        self.marks.lock().values().any(|mark| {
             mark.returned_at
                 .is_some_and(|at| mark.begun < Some(at) && now.saturating_sub(at) < SPLIT_FOR)
         })
@@ -113,7 +113,7 @@ impl Rounds {
 
     /// Gives up the syncs that are due: their time is over.
     pub(crate) fn clear_due(&self) {
-        lock(&self.marks).values_mut().for_each(|mark| mark.due_since = None);
+        self.marks.lock().values_mut().for_each(|mark| mark.due_since = None);
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use crate::base::lock::lock;
 use crate::base::{mono, record};
 use crate::core::{Core, Replica};
 use crate::members::owner;
@@ -62,7 +61,7 @@ impl Core {
         let begun = mono::now();
         let id = self.net.next_claim.fetch_add(1, Ordering::Relaxed);
         let (tx, mut rx) = mpsc::channel(64);
-        lock(&self.net.answers).insert(id, tx);
+        self.net.answers.lock().insert(id, tx);
         let question = Message::Claim(message::WireClaim {
             id,
             kind: request.kind,
@@ -88,7 +87,7 @@ impl Core {
             let _ = tokio::time::timeout((begun + bound).saturating_sub(mono::now()), all).await;
         }
         self.net.mark_slow(silent.into_iter());
-        lock(&self.net.answers).remove(&id);
+        self.net.answers.lock().remove(&id);
         self.counts.claim_time.observe(mono::now().saturating_sub(begun).as_secs_f64());
         answers
     }
@@ -97,7 +96,7 @@ impl Core {
     fn claim_timeouts(&self, asked: &[String]) -> (Duration, Duration) {
         let wait = self.options.claim_wait;
         let now = mono::now();
-        let members = lock(&self.members);
+        let members = self.members.lock();
         let peers = || asked.iter().filter_map(|id| members.peers.get(id));
 
         let timeout = peers().map(|peer| peer.claim_timeout(wait, now)).max().unwrap_or(wait);

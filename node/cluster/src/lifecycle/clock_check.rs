@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::{Core, Replica as _};
 use crate::members::owner::CLOCK_OUTLIER_MS;
@@ -30,7 +29,7 @@ pub(super) async fn run(core: &Core) {
 
 /// Whether the node's time agrees with the median of the cluster or, without one, with a peer.
 fn is_settled(core: &Core) -> bool {
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let expects_peers = !members.missing(mono::now()).is_empty();
     if members.peers.is_empty() && !expects_peers {
         return true;

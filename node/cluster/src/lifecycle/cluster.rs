@@ -13,7 +13,6 @@ use tracing::{error, warn};
 
 use crate::base::clocks::Clocks;
 use crate::base::error::{ClusterError, Exit};
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::{Logins, Options, Trust};
 use crate::base::record::{Kind, Record};
@@ -256,13 +255,13 @@ impl Cluster {
 
     /// Follows a change of the web port's settings.
     pub fn set_logins(&self, logins: Logins) {
-        *lock(&self.core.net.logins) = logins;
+        *self.core.net.logins.lock() = logins;
     }
 
     /// Whether logins protect the web port, while only addresses protect the cluster port.
     #[must_use]
     pub fn lacks_secret(&self) -> bool {
-        self.core.options.trust == Trust::Anyone && *lock(&self.core.net.logins) == Logins::Required
+        self.core.options.trust == Trust::Anyone && *self.core.net.logins.lock() == Logins::Required
     }
 
     /// The stored files that this run could not read.

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Trust;
 use crate::core::Core;
@@ -16,7 +15,9 @@ impl Core {
         let now = mono::now();
         let links: HashMap<String, _> =
             self.links().into_iter().map(|link| (link.id.clone(), link.facts(now))).collect();
-        let peers: Vec<PeerFacts> = lock(&self.members)
+        let peers: Vec<PeerFacts> = self
+            .members
+            .lock()
             .peers
             .iter()
             .map(|(name, peer)| {
@@ -38,7 +39,7 @@ impl Core {
             peer.state == MemberState::Unreachable || Duration::from_secs(1) < peer.lag
         };
         peers.iter().for_each(|peer| self.counts.peer(&peer.name));
-        let refusals = lock(&self.net.refusals).recent(now);
+        let refusals = self.net.refusals.lock().recent(now);
         ClusterFacts {
             authenticated: !matches!(self.options.trust, Trust::Anyone),
             health_score: peers.iter().filter(late).count() as u64,

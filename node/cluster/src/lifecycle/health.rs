@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::members::addresses::RESOLVE_EVERY;
 use crate::members::member::ConnectionKind;
@@ -40,7 +39,7 @@ pub struct PeerLink {
 impl Cluster {
     /// Sends a small report to every peer with the next Ping.
     pub fn publish_report(&self, report: Bytes) {
-        let previous = std::mem::replace(&mut *lock(&self.core.net.report), report);
+        let previous = std::mem::replace(&mut *self.core.net.report.lock(), report);
 
         // The first report is sent at once: without it, the health of this node is unknown.
         if previous.is_empty() {
@@ -54,7 +53,7 @@ impl Cluster {
         self.core.status_changed.send_modify(|count| *count += 1);
 
         let is_confirmed = || {
-            let members = lock(&self.core.members);
+            let members = self.core.members.lock();
             let mut live = members.peers.values().filter(|peer| peer.state == MemberState::Live);
             live.all(|peer| peer.confirmed_ping >= Some(begun))
         };
@@ -66,7 +65,7 @@ impl Cluster {
     /// The latest report of a peer's current process.
     #[must_use]
     pub fn report_of(&self, peer: &str) -> Option<Bytes> {
-        lock(&self.core.members).peers.get(peer)?.report.clone()
+        self.core.members.lock().peers.get(peer)?.report.clone()
     }
 
     /// The state of this node's connections.
@@ -82,7 +81,7 @@ impl Cluster {
         let is_recent = |at: Option<Duration>| at.is_some_and(|at| age(at) < bound);
 
         let failures = self.core.net.addresses.failures();
-        let members = lock(&self.core.members);
+        let members = self.core.members.lock();
         let links = members.peers.iter().map(|(name, peer)| {
             let failure = peer.address.parse().ok().and_then(|address| failures.get(&address));
             let link = PeerLink {
@@ -99,7 +98,7 @@ impl Cluster {
 
     fn unreached_peers(&self) -> BTreeMap<String, String> {
         let failures = self.core.net.addresses.failures();
-        let members = lock(&self.core.members);
+        let members = self.core.members.lock();
 
         let mut unreached = BTreeMap::new();
         for missing in members.missing(mono::now()) {

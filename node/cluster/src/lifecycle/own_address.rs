@@ -8,7 +8,6 @@ use tracing::{info, warn};
 
 use crate::base::address;
 use crate::base::error::ClusterError;
-use crate::base::lock::lock;
 use crate::core::Core;
 use crate::members::addresses::RESOLVE_EVERY;
 
@@ -37,7 +36,7 @@ pub(super) async fn follow(core: &Core) {
     };
     loop {
         tokio::time::sleep(RESOLVE_EVERY).await;
-        let Ok(before) = lock(&core.members).me.address.parse::<SocketAddr>() else { continue };
+        let Ok(before) = core.members.lock().me.address.parse::<SocketAddr>() else { continue };
         let found = lookup(core, host, before.port()).await;
         let Some(advertise) = found.first().filter(|_| !found.contains(&before)) else { continue };
         info!(

@@ -7,7 +7,6 @@ use std::time::Duration;
 use tracing::{info, warn};
 
 use super::clock_check;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
 use crate::members::view::{MemberState, Ready};
@@ -66,7 +65,7 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
     let is_early = elapsed < ALONE_AFTER.min(settle);
     // The peers' name servers may lag behind, and an empty node would page for silenced alerts.
     let awaits_admission = core.net.is_unlisted.load(Ordering::Relaxed) && core.state.is_empty();
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let live: Vec<_> =
         members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live).collect();
     let synced = |id: &String| core.net.rounds.is_synced(id);

@@ -8,7 +8,6 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::listen::warn_of_trust;
-use crate::base::lock::lock;
 use crate::base::{address, mono};
 use crate::core::Core;
 use crate::members::addresses::RESOLVE_EVERY;
@@ -24,7 +23,7 @@ pub(super) async fn periodically(core: &Arc<Core>) {
     let mut warned_at = mono::now();
     loop {
         let is_starting = !core.status().ready || mono::now() < core.started_at + STARTING_FOR;
-        let is_awaited = is_starting && lock(&core.members).unresolved().is_some();
+        let is_awaited = is_starting && core.members.lock().unresolved().is_some();
         let pause = if is_awaited { RESOLVE_SOON } else { RESOLVE_EVERY };
         let was_refused = timeout(pause, core.net.peer_refused.notified()).await.is_ok();
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::{Core, TICK};
 use crate::members::view::MemberState;
@@ -42,7 +41,7 @@ pub(super) async fn watch(core: &Core) {
         core.counts.ticked(now);
         core.ticks.send_modify(|ticks| *ticks += 1);
 
-        let timeout = lock(&core.members).next_timeout();
+        let timeout = core.members.lock().next_timeout();
         let until_timeout = timeout.map_or(TICK, |at| at.saturating_sub(mono::now()));
         core.cadence.next_within(until_timeout, TICK).await;
     }

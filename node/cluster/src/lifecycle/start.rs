@@ -1,8 +1,9 @@
 //! Start of a node: identity, stored records, shared state, the cluster's thread.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::cadence::Cadence;
 use tocsin_service::memory;
@@ -228,7 +229,7 @@ mod tests {
             *metadata.level() == Level::WARN
         }
         fn event(&self, event: &Event<'_>) {
-            let mut text = self.0.lock().unwrap();
+            let mut text = self.0.lock();
             event.record(&mut |field: &Field, value: &dyn Debug| {
                 writeln!(text, "{field}={value:?}").unwrap();
             });
@@ -253,7 +254,7 @@ mod tests {
     fn warnings_of_a_start(dir: &Path) -> String {
         let warnings = Arc::new(Warnings::default());
         tracing::subscriber::with_default(Arc::clone(&warnings), || open(dir, Vec::new()));
-        warnings.0.lock().unwrap().clone()
+        warnings.0.lock().clone()
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tocsin_service::host::{Job, Subject, files};
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Options;
 use crate::core::Core;
@@ -51,7 +50,7 @@ pub(super) async fn keep(core: &Core) {
     loop {
         view.mark_unchanged();
         let (text, has_stored) = {
-            let members = &mut *lock(&core.members);
+            let members = &mut *core.members.lock();
             let is_due = forget_at <= mono::now();
             members.stored.retain(|(id, _)| !is_due && !members.peers.contains_key(id));
             (lines(members), !members.stored.is_empty())

@@ -7,7 +7,6 @@ use tokio::sync::oneshot;
 
 use super::{catch_up, listen, own_address, ready, resolve, stall, stored_peers, upkeep};
 use crate::base::error::ClusterError;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
 use crate::mesh::{self, gossip};
@@ -30,7 +29,7 @@ pub(crate) async fn run(core: &Arc<Core>, started: oneshot::Sender<Result<(), Cl
     } else {
         None
     };
-    let stored = lock(&core.members).stored.clone();
+    let stored = core.members.lock().stored.clone();
     let nobody = core.options.peers.is_empty() && stored.is_empty();
     if !network || nobody || core.options.settle_timeout.is_zero() {
         core.clock_checked.send_replace(true);

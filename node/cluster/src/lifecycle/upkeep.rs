@@ -7,7 +7,6 @@ use std::time::Duration;
 use tracing::warn;
 
 use super::ready;
-use crate::base::lock::lock;
 use crate::base::options::Logins;
 use crate::core::{Core, Replica};
 use crate::members::view::MemberState;
@@ -41,13 +40,13 @@ pub(super) async fn run(core: &Core) {
 
 /// Returns whether a peer reaches more members than this node; `saw_fewer` is the previous result.
 fn update_status(core: &Core, healthy: bool, saw_fewer: bool) -> bool {
-    let offset = lock(&core.members).clock_offset();
+    let offset = core.members.lock().clock_offset();
     // Borrowed once: a second borrow could deadlock with a waiting writer.
     let view = Arc::clone(&core.view.borrow());
 
     // Twice in a row: a peer's count is up to a second old when a member joins or dies.
     let ready_members = view.present().filter(|member| member.ready).count() as u64;
-    let sees_fewer = lock(&core.members).has_better_connected_peer(ready_members);
+    let sees_fewer = core.members.lock().has_better_connected_peer(ready_members);
     let has_cut_link = sees_fewer && saw_fewer;
 
     core.set_status(|status| {
@@ -66,9 +65,9 @@ fn update_status(core: &Core, healthy: bool, saw_fewer: bool) -> bool {
 
 /// Updates what decides whether an empty node without logins may join.
 fn update_logins(core: &Core) {
-    let requires_logins = *lock(&core.net.logins) == Logins::Required;
+    let requires_logins = *core.net.logins.lock() == Logins::Required;
     let (is_joined, is_closed) = {
-        let members = lock(&core.members);
+        let members = core.members.lock();
         let live = || members.peers.values().filter(|peer| peer.state == MemberState::Live);
         let is_closed = requires_logins && live().all(|peer| peer.status.requires_logins);
 
@@ -84,7 +83,7 @@ fn update_logins(core: &Core) {
 
 /// Of two clocks that differ either may be wrong.
 fn warn_of_clocks(core: &Core) {
-    let members = lock(&core.members);
+    let members = core.members.lock();
     for (peer, facts) in members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live) {
         let Some(offset_ms) = facts.offset_ms else { continue };
         // The offset is uncertain by half the round trip.

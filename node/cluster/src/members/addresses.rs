@@ -11,13 +11,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::base::address::CertificateDigest;
-use crate::base::lock::lock;
 
 /// Interval of name lookups.
 pub(crate) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
@@ -95,7 +95,7 @@ pub(crate) struct Expected {
 impl Addresses {
     /// Replaces the addresses of one value of `--cluster.peer`. Returns how many are new.
     pub(crate) fn list(&self, peer: &str, found: &[SocketAddr], now: Duration) -> u64 {
-        let mut entries = lock(&self.0);
+        let mut entries = self.0.lock();
         entries.retain(|address, entry| {
             if !found.contains(address) {
                 entry.listed_by.remove(peer);
@@ -122,17 +122,17 @@ impl Addresses {
 
     /// The addresses at which a node is expected, each with the time since when.
     pub(super) fn expected(&self) -> Vec<(SocketAddr, Duration)> {
-        let entries = lock(&self.0);
+        let entries = self.0.lock();
         let expected = entries.iter().filter(|(_, entry)| entry.is_expected());
         expected.map(|(address, entry)| (*address, entry.listed_since)).collect()
     }
 
     pub(super) fn has_answered(&self, address: SocketAddr) -> bool {
-        lock(&self.0).get(&address).is_some_and(|entry| entry.answered_by.is_some())
+        self.0.lock().get(&address).is_some_and(|entry| entry.answered_by.is_some())
     }
 
     pub(crate) fn expected_node(&self, address: SocketAddr, now: Duration) -> Expected {
-        let entries = lock(&self.0);
+        let entries = self.0.lock();
         let is_literal = |peer: &String| peer.parse::<SocketAddr>().is_ok();
         let entry = entries.get(&address).filter(|entry| !entry.listed_by.iter().any(is_literal));
 
@@ -152,12 +152,12 @@ impl Addresses {
     pub(crate) fn lists_host(&self, host: IpAddr) -> bool {
         let is_there = |address: &SocketAddr| address.ip().to_canonical() == host;
 
-        lock(&self.0).iter().any(|(address, entry)| is_there(address) && entry.lists_other_node())
+        self.0.lock().iter().any(|(address, entry)| is_there(address) && entry.lists_other_node())
     }
 
     /// Whether `--cluster.peer` leads to any other node.
     pub(crate) fn lists_other_node(&self) -> bool {
-        lock(&self.0).values().any(Entry::lists_other_node)
+        self.0.lock().values().any(Entry::lists_other_node)
     }
 
     pub(crate) fn note_certificate(&self, address: SocketAddr, seen: Option<CertificateDigest>) {
@@ -166,7 +166,7 @@ impl Addresses {
 
     /// Whether the holder of the certificate has answered at an address that this node dials.
     pub(crate) fn has_presented(&self, certificate: CertificateDigest) -> bool {
-        lock(&self.0).values().any(|entry| entry.certificate == Some(certificate))
+        self.0.lock().values().any(|entry| entry.certificate == Some(certificate))
     }
 
     /// The dialer gives the address up.
@@ -242,17 +242,18 @@ impl Addresses {
     }
 
     pub(crate) fn listed_at(&self, address: SocketAddr) -> Option<Duration> {
-        lock(&self.0).get(&address)?.listed_at
+        self.0.lock().get(&address)?.listed_at
     }
 
     pub(crate) fn is_attempted(&self, address: SocketAddr) -> bool {
-        lock(&self.0)
+        self.0
+            .lock()
             .get(&address)
             .is_some_and(|entry| !matches!(entry.state, DialState::Idle | DialState::Connecting))
     }
 
     pub(crate) fn failures(&self) -> BTreeMap<SocketAddr, DialFailure> {
-        let entries = lock(&self.0);
+        let entries = self.0.lock();
         let failures = entries.iter().filter_map(|(address, entry)| {
             let DialState::Failing(error) = &entry.state else { return None };
             let expected_at = entry.listed_at.filter(|_| entry.is_expected());
@@ -263,7 +264,7 @@ impl Addresses {
     }
 
     fn change<R>(&self, address: SocketAddr, transition: impl FnOnce(&mut Entry) -> R) -> R {
-        let mut entries = lock(&self.0);
+        let mut entries = self.0.lock();
         let entry = entries.entry(address).or_default();
         let result = transition(entry);
 
@@ -323,7 +324,7 @@ mod tests {
 
         table.list("b:9094", &[], NOW);
         table.stop(address);
-        assert!(lock(&table.0).is_empty());
+        assert!(table.0.lock().is_empty());
     }
 
     #[test]

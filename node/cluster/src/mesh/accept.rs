@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tocsin_service::web::client_network;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -13,7 +14,6 @@ use tracing::{debug, warn};
 
 use super::admission::{self, Source};
 use super::{control, count_reject, data, dial, note_untrusted, report_refusal, stream};
-use crate::base::lock::lock;
 use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member::{self, ConnectionKind, Status};
@@ -90,7 +90,7 @@ struct Pending {
 impl Pending {
     fn begin(all: &AllPending, of: IpAddr) -> Option<Self> {
         let of = client_network(of);
-        let mut counts = lock(all);
+        let mut counts = all.lock();
         let full = PENDING_MAX <= counts.values().sum();
         if full || counts.get(&of).is_some_and(|count| PENDING_OF_ONE <= *count) {
             return None;
@@ -102,7 +102,7 @@ impl Pending {
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        let mut counts = lock(&self.all);
+        let mut counts = self.all.lock();
         if let Some(count) = counts.get_mut(&self.of) {
             *count -= 1;
             if *count == 0 {
@@ -228,7 +228,7 @@ impl Session {
         });
         let Some(number) = number else { return };
         if let Ok(address) = peer.address.parse() {
-            let is_dialled = lock(&core.members).is_open(&peer.id, ConnectionKind::ControlOut);
+            let is_dialled = core.members.lock().is_open(&peer.id, ConnectionKind::ControlOut);
             dial::ensure(&core, address, Some(&peer.id), !is_dialled);
         }
         let (tx, rx) = mpsc::channel(32);
@@ -276,6 +276,6 @@ mod tests {
         let others: Vec<_> = (2..200).filter_map(|last| Pending::begin(&all, ip(last))).collect();
         assert_eq!(of_one.len() + others.len(), PENDING_MAX);
         drop((of_one, others));
-        assert!(lock(&all).is_empty());
+        assert!(all.lock().is_empty());
     }
 }

@@ -12,7 +12,6 @@ use std::sync::atomic::Ordering;
 
 use crate::base::address::CertificateDigest;
 use crate::base::error::Exit;
-use crate::base::lock::lock;
 use crate::base::options::{Logins, Trust};
 use crate::core::Core;
 use crate::members::member::{PeerInfo, Status};
@@ -50,7 +49,7 @@ pub(super) fn objection(
 /// and so needs no exception.
 fn is_meant(core: &Core, hello: &Hello) -> bool {
     let is_seed = || {
-        let members = lock(&core.members);
+        let members = core.members.lock();
         members.unresolved().is_none() && !members.addresses.lists_other_node()
     };
 
@@ -61,7 +60,7 @@ fn is_meant(core: &Core, hello: &Hello) -> bool {
 }
 
 fn admits(core: &Core, peer: &PeerInfo, source: &Source) -> bool {
-    if core.options.trust != Trust::Anyone || *lock(&core.net.logins) != Logins::Required {
+    if core.options.trust != Trust::Anyone || *core.net.logins.lock() != Logins::Required {
         return true;
     }
 
@@ -70,7 +69,9 @@ fn admits(core: &Core, peer: &PeerInfo, source: &Source) -> bool {
 
     has_answered
         || core.net.addresses.lists_host(source.address.ip())
-        || lock(&core.members)
+        || core
+            .members
+            .lock()
             .known
             .address_of(&peer.id)
             .is_some_and(|address| address.ip() == source.address.ip())
@@ -80,7 +81,7 @@ fn admits(core: &Core, peer: &PeerInfo, source: &Source) -> bool {
 fn look_for(core: &Arc<Core>, peer: &PeerInfo) {
     core.net.peer_refused.notify_one();
 
-    let known = lock(&core.members).known.address_of(&peer.id);
+    let known = core.members.lock().known.address_of(&peer.id);
     if let Some(address) = known {
         super::ensure(core, address, Some(&peer.id), true);
     }
@@ -89,7 +90,7 @@ fn look_for(core: &Arc<Core>, peer: &PeerInfo) {
 /// Ends this node if it would open a cluster that requires logins. Returns whether it does.
 pub(super) fn exits_before(core: &Core, peer: Option<&WireStatus>) -> bool {
     let exits = peer.cloned().is_some_and(|status| Status::from(status).is_closed)
-        && *lock(&core.net.logins) == Logins::NotConfigured
+        && *core.net.logins.lock() == Logins::NotConfigured
         && !core.net.has_joined.load(Ordering::Relaxed)
         && core.state.is_empty();
 

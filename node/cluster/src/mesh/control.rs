@@ -10,7 +10,6 @@ use tokio::sync::mpsc;
 
 use super::stream::{self, Reader, closed};
 use crate::base::hlc::hlc_ms;
-use crate::base::lock::lock;
 use crate::base::record::Record;
 use crate::base::{mono, record};
 use crate::core::{Core, Replica};
@@ -49,7 +48,7 @@ pub(crate) async fn run_outgoing(
 fn ping(core: &Core, tx: &mpsc::Sender<Message>, sent_report: &mut Bytes) {
     // The time comes first, so that a Pong confirms every report published before that time.
     let sent_us = micros(mono::now());
-    let report = lock(&core.net.report).clone();
+    let report = core.net.report.lock().clone();
     let ping = Ping {
         t1: core.machine_ms(),
         sent_us,
@@ -86,7 +85,7 @@ fn take_answer(core: &Core, message: Message, peer: &member::PeerInfo) {
             });
         }
         Message::ClaimAnswer(answer) => {
-            let waiting = lock(&core.net.answers).get(&answer.id).cloned();
+            let waiting = core.net.answers.lock().get(&answer.id).cloned();
             if let Some(waiting) = waiting {
                 // Fails when the claim has timed out.
                 let _ = waiting.try_send((peer.id.clone(), answer));

@@ -10,7 +10,6 @@ use tracing::debug;
 
 use super::stream::{self, Reader, closed};
 use super::sync;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
 use crate::members::member;
@@ -128,7 +127,7 @@ async fn sync_when_due(
 
 /// Lets the peer begin the first sync if only the peer is starting, or else if it has the lesser name.
 async fn defer(core: &Core, peer: &member::PeerInfo, opened: Duration) {
-    let theirs = lock(&core.members).peers.get(&peer.id).is_some_and(|peer| peer.status.ready);
+    let theirs = core.members.lock().peers.get(&peer.id).is_some_and(|peer| peer.status.ready);
     let mine = core.status().ready;
     let waits = if mine == theirs { peer.id < core.identity.id } else { mine };
     if !waits {

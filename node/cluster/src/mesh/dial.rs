@@ -14,7 +14,6 @@ use tracing::{debug, error, warn};
 use super::stream::{self, Opened};
 use super::{admission, control, count_reject, data, note_untrusted};
 use crate::base::error::Exit;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::{Core, TICK};
 use crate::members::member::{self, ConnectionKind, Status};
@@ -94,7 +93,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
                 if is_own {
                     return;
                 }
-                let open = lock(&core.members).is_open(&opened.peer.id, ConnectionKind::ControlOut);
+                let open = core.members.lock().is_open(&opened.peer.id, ConnectionKind::ControlOut);
                 if open {
                     // Another address of a connected node: tried again later.
                     failures = REDIAL_MS.len() + 1;
@@ -165,7 +164,7 @@ fn is_given_up(core: &Core, address: SocketAddr, known: Option<&String>, idle: D
     let seen = core.net.addresses.listed_at(address);
     let idle = seen.map_or(idle, |seen| idle.min(mono::now().saturating_sub(seen)));
     let text = address.to_string();
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let moved = known
         .and_then(|id| members.peers.get(id))
         .is_some_and(|peer| peer.state == MemberState::Live && peer.address != text);
@@ -176,7 +175,7 @@ fn is_given_up(core: &Core, address: SocketAddr, known: Option<&String>, idle: D
 /// Whether a peer that advertises the address is connected by its own connection only.
 fn is_only_incoming(core: &Core, address: SocketAddr) -> bool {
     let text = address.to_string();
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let mut there = members.peers.iter().filter(|(_, peer)| peer.address == text);
     there.any(|(id, _)| {
         members.is_open(id, ConnectionKind::ControlIn)
@@ -191,7 +190,7 @@ fn pause(core: &Core, failures: usize, known: Option<&String>) -> Duration {
     if let Some(ms) = REDIAL_MS.get(step) {
         return Duration::from_millis(*ms).min(interval);
     }
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let state = known.and_then(|id| members.peers.get(id)).map(|peer| peer.state);
     if state.is_some_and(|state| state != MemberState::Left) {
         return interval.min(Duration::from_secs(2));
@@ -227,7 +226,7 @@ fn rejected(core: &Core, address: SocketAddr, reject: &Reject) {
         }
         return;
     }
-    let since = *lock(&core.net.name_in_use).get_or_insert_with(mono::now);
+    let since = *core.net.name_in_use.lock().get_or_insert_with(mono::now);
     if 2 * core.options.unreachable_after() < mono::now().saturating_sub(since) {
         if core.net.may_log("name") {
             error!(
@@ -306,8 +305,8 @@ fn dialable(advertised: &str, dialled: SocketAddr) -> String {
 
 /// Runs control connections to the peer until one ends; a silent or outdated one is replaced.
 async fn stay_connected(core: &Arc<Core>, address: SocketAddr, opened: Opened) {
-    *lock(&core.net.name_in_use) = None;
-    lock(&core.net.refusals).clear(address.ip());
+    *core.net.name_in_use.lock() = None;
+    core.net.refusals.lock().clear(address.ip());
     let mut next = Some(opened);
     let mut loads = None;
     while let Some(opened) = next.take() {
@@ -331,7 +330,7 @@ async fn session(
         }
         Some(number)
     })?;
-    lock(&core.net.controls).insert(peer.id.clone(), (number, tx.clone()));
+    core.net.controls.lock().insert(peer.id.clone(), (number, tx.clone()));
     if let (Some(bridge), Ok(logical)) = (core.net.bridge.get(), peer.address.parse()) {
         bridge.connected(logical, tx.clone());
     }
@@ -350,7 +349,7 @@ async fn session(
     };
     data_ends.cancel();
     {
-        let mut controls = lock(&core.net.controls);
+        let mut controls = core.net.controls.lock();
         if controls.get(&peer.id).is_some_and(|(of, _)| *of == number) {
             controls.remove(&peer.id);
         }
@@ -367,7 +366,7 @@ async fn session(
 type CredentialLoads = [u64; 2];
 
 fn credential_loads(core: &Core, peer: &member::PeerInfo) -> CredentialLoads {
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let of_peer = members.peers.get(&peer.id).map_or(0, |peer| peer.status.credential_loads);
     [members.my_status.credential_loads, of_peer]
 }
@@ -382,7 +381,7 @@ async fn replacement(
 ) -> Opened {
     let opened = mono::now();
     let until_silent = || {
-        let members = lock(&core.members);
+        let members = core.members.lock();
         let pong = members.peers.get(&peer.id).and_then(|peer| peer.last_pong);
         let last = pong.unwrap_or(opened).max(opened);
         (last + SILENCE).saturating_sub(mono::now())

@@ -14,7 +14,6 @@ use chitchat::{
 };
 use tracing::warn;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
 use crate::members::view::MemberState;
@@ -36,7 +35,7 @@ pub(crate) async fn run(core: &Arc<Core>, bridge: &Arc<Bridge>) {
     let mut generation = core.identity.generation;
     loop {
         // Written by `with_members` as an address.
-        let Ok(address) = lock(&core.members).me.address.parse() else {
+        let Ok(address) = core.members.lock().me.address.parse() else {
             return std::future::pending().await;
         };
         match start(core, bridge, address, generation).await {
@@ -96,7 +95,7 @@ async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &Chit
                 .observe(states.map(|(id, state)| (id, state.heartbeat().into())), mono::now())
         });
         for id in running.await {
-            let is_known = lock(&core.members).peers.contains_key(&*id.node_id);
+            let is_known = core.members.lock().peers.contains_key(&*id.node_id);
             if !is_known && *id.node_id != core.identity.id {
                 mesh::ensure(core, id.gossip_advertise_addr, Some(&id.node_id), false);
             }
@@ -121,7 +120,7 @@ async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &Chit
 /// Whether this node or a live peer may be missing a member.
 fn is_searching(core: &Core) -> bool {
     let own = core.status();
-    let members = lock(&core.members);
+    let members = core.members.lock();
     let mut live = members.peers.values().filter(|peer| peer.state == MemberState::Live);
 
     !own.ready

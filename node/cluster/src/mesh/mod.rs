@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 
 use tracing::error;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
 use crate::wire::message::RejectCode;
@@ -42,7 +41,7 @@ fn note_untrusted(core: &Core, other: SocketAddr, error: &std::io::Error) {
 
 /// Reports a refused certificate in the log and for the status page.
 fn report_refusal(core: &Core, other: SocketAddr, why: &str) {
-    lock(&core.net.refusals).note(other.ip(), why, mono::now());
+    core.net.refusals.lock().note(other.ip(), why, mono::now());
     if core.net.may_log("certificate") {
         error!(
             peer = %other.ip(),

@@ -9,7 +9,6 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tracing::error;
 
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::key_hash;
 use crate::core::Core;
@@ -68,7 +67,7 @@ pub(crate) fn welcome(core: &Core, proto_max: u32) -> Welcome {
 }
 
 fn own_address(core: &Core) -> String {
-    lock(&core.members).me.address.clone()
+    core.members.lock().me.address.clone()
 }
 
 /// Writes one message, before the connection has a writer task.

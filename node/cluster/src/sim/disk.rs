@@ -1,14 +1,14 @@
 //! A disk in memory. A write survives a crash of the process at once, and a power failure after
 //! its sync.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::change::Change;
-use crate::base::lock::lock;
 use crate::store::{Notice, Stage, Store};
 use crate::{Record, StoreFacts};
 
@@ -31,7 +31,7 @@ impl Disk {
 
     /// Drops the records that are not synced.
     pub fn lose_power(&self) {
-        lock(&self.records).truncate(self.synced.load(Ordering::Relaxed));
+        self.records.lock().truncate(self.synced.load(Ordering::Relaxed));
     }
 
     /// Drops all records.
@@ -47,7 +47,7 @@ impl Disk {
 
     /// The stored records, and the store of a process that runs until `stop`.
     pub(super) fn open(self: &Arc<Self>, stop: CancellationToken) -> (Vec<Record>, Arc<dyn Store>) {
-        (lock(&self.records).clone(), Arc::new(OpenDisk { disk: Arc::clone(self), stop }))
+        (self.records.lock().clone(), Arc::new(OpenDisk { disk: Arc::clone(self), stop }))
     }
 }
 
@@ -62,7 +62,7 @@ impl Store for OpenDisk {
             return;
         }
 
-        let mut records = lock(&self.disk.records);
+        let mut records = self.disk.records.lock();
         records.extend(changes.into_iter().map(|change| change.record));
         let written = records.len();
         drop(records);

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use tocsin_service::sim::Random;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::lock::lock;
 use crate::wire::network::{Io, Listener, Network};
 
 /// The IP address of a simulated host.
@@ -68,36 +68,36 @@ impl Hub {
 
     /// Makes one of so many new connections slow, by up to so many milliseconds in each direction.
     pub fn slow_down(&self, one_of: u64, most_ms: u64) {
-        *lock(&self.slow) = Some((one_of, most_ms));
+        *self.slow.lock() = Some((one_of, most_ms));
     }
 
     /// Makes new connections of `from` to `to` slow by so many milliseconds in each direction.
     pub fn slow_down_pair(&self, from: IpAddr, to: IpAddr, ms: u64) {
-        *lock(&self.slow_pair) = Some((from, to, ms));
+        *self.slow_pair.lock() = Some((from, to, ms));
     }
 
     /// Latency of a new connection in each direction.
     fn latencies(&self, from: IpAddr, to: IpAddr) -> [Duration; 2] {
         if let Some((_, _, ms)) =
-            lock(&self.slow_pair).filter(|pair| (pair.0, pair.1) == (from, to))
+            self.slow_pair.lock().filter(|pair| (pair.0, pair.1) == (from, to))
         {
             return [Duration::from_millis(ms); 2];
         }
-        let mut random = lock(&self.random);
-        let slow = lock(&self.slow).filter(|(one_of, _)| random.below(*one_of) == 0);
+        let mut random = self.random.lock();
+        let slow = self.slow.lock().filter(|(one_of, _)| random.below(*one_of) == 0);
         let mut latency = || slow.map_or(self.latency_ms, |(_, most_ms)| 1 + random.below(most_ms));
         [latency(), latency()].map(Duration::from_millis)
     }
 
     /// Cuts or restores one direction between two hosts.
     pub fn cut(&self, from: IpAddr, to: IpAddr, cut: bool) {
-        let mut cuts = lock(&self.cuts);
+        let mut cuts = self.cuts.lock();
         cuts.entry((from, to)).or_insert_with(|| watch::Sender::new(false)).send_replace(cut);
     }
 
     /// Restores all directions.
     pub fn heal(&self) {
-        lock(&self.cuts).values().for_each(|cut| {
+        self.cuts.lock().values().for_each(|cut| {
             cut.send_replace(false);
         });
     }
@@ -105,19 +105,19 @@ impl Hub {
     /// The network of a host that starts.
     pub fn start_host(self: &Arc<Self>, ip: IpAddr) -> HostNetwork {
         let host = CancellationToken::new();
-        lock(&self.hosts).insert(ip, host.clone());
+        self.hosts.lock().insert(ip, host.clone());
         HostNetwork { hub: Arc::clone(self), ip, host }
     }
 
     /// Ends the host and its connections.
     pub fn end_host(&self, ip: IpAddr) {
-        if let Some(host) = lock(&self.hosts).remove(&ip) {
+        if let Some(host) = self.hosts.lock().remove(&ip) {
             host.cancel();
         }
     }
 
     fn direction(&self, from: IpAddr, to: IpAddr) -> watch::Receiver<bool> {
-        let mut cuts = lock(&self.cuts);
+        let mut cuts = self.cuts.lock();
         cuts.entry((from, to)).or_insert_with(|| watch::Sender::new(false)).subscribe()
     }
 }
@@ -194,7 +194,7 @@ struct Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        let mut listeners = lock(&self.hub.listeners);
+        let mut listeners = self.hub.listeners.lock();
         let ours = self.dialled.upgrade();
         // The restarted host may listen already.
         listeners.retain(|address, tx| {
@@ -213,16 +213,16 @@ impl Network for HostNetwork {
             loss: self
                 .hub
                 .loss
-                .map(|one_of| (one_of, Random(lock(&self.hub.random).below(u64::MAX)))),
+                .map(|one_of| (one_of, Random(self.hub.random.lock().below(u64::MAX)))),
             hosts: [self.host.clone(), self.host.clone()],
         };
         let mut there = way(self.ip, address.ip(), latency);
         let mut back = way(address.ip(), self.ip, latency_back);
         there.pass().await;
         back.pass().await;
-        let listener = lock(&self.hub.listeners).get(&address).cloned();
+        let listener = self.hub.listeners.lock().get(&address).cloned();
         let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
-        let other = lock(&self.hub.hosts).get(&address.ip()).cloned();
+        let other = self.hub.hosts.lock().get(&address.ip()).cloned();
         let other = other.ok_or(io::ErrorKind::ConnectionRefused)?;
         there.hosts[1] = other.clone();
         back.hosts[1] = other;
@@ -242,7 +242,7 @@ impl Network for HostNetwork {
         let address = SocketAddr::new(self.ip, port);
         let (tx, incoming) = mpsc::channel(16);
         let dialled = tx.downgrade();
-        lock(&self.hub.listeners).insert(address, tx);
+        self.hub.listeners.lock().insert(address, tx);
         Ok(Box::new(Socket { hub: Arc::clone(&self.hub), address, dialled, incoming }))
     }
 

@@ -1,12 +1,10 @@
 //! Notices a disk that hangs. Such a disk counts as failed until it returns.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tocsin_service::host::real_uptime;
 use tracing::{error, info};
-
-use crate::base::lock::lock;
 
 const HUNG_AFTER: Duration = Duration::from_secs(10);
 
@@ -32,14 +30,14 @@ impl DiskActivity {
 
     fn set(&self, busy_since: Option<Duration>) {
         let before =
-            std::mem::replace(&mut *lock(&self.0), State { busy_since, is_reported: false });
+            std::mem::replace(&mut *self.0.lock(), State { busy_since, is_reported: false });
         if before.is_reported {
             info!("storage is responding again");
         }
     }
 
     pub(super) fn is_hung(&self) -> bool {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let is_hung = state.busy_since.is_some_and(|since| real_uptime() >= since + HUNG_AFTER);
 
         if is_hung && !std::mem::replace(&mut state.is_reported, true) {

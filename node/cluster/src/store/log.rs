@@ -4,10 +4,11 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use rustix::fs::{AtFlags, StatxFlags};
 use tocsin_service::memory;
 use tracing::{debug, error, info, warn};
@@ -21,7 +22,6 @@ use super::snapshot::{Snapshot, delete_covered, keep_spare, release_spare, snaps
 use super::{Notice, Source, Stage, Store, StoreCounts, StoreFacts, UnreadableFiles, dir};
 use crate::base::change::Change;
 use crate::base::error::StoreError;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::{Options, QUEUE_MAX_BYTES, SyncMode};
 use crate::base::record::Record;
@@ -151,7 +151,7 @@ impl Store for Log {
         }
 
         let size: usize = changes.iter().map(|change| change.record.size()).sum();
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = self.shared.queue.lock();
         if queue.closed || self.shared.queue_bytes < queue.bytes + size {
             queue.needs_snapshot = true;
             drop(queue);
@@ -168,22 +168,22 @@ impl Store for Log {
     }
 
     fn request_snapshot(&self) {
-        lock(&self.shared.queue).needs_snapshot = true;
+        self.shared.queue.lock().needs_snapshot = true;
         self.shared.wake.notify_one();
     }
 
     fn facts(&self) -> StoreFacts {
-        let mut facts = lock(&self.shared.facts).clone();
+        let mut facts = self.shared.facts.lock().clone();
         facts.healthy &= !self.shared.activity.is_hung();
         facts
     }
 
     fn close(&self) {
         {
-            lock(&self.shared.queue).closed = true;
+            self.shared.queue.lock().closed = true;
             self.shared.wake.notify_one();
         }
-        let thread = lock(&self.writer).take();
+        let thread = self.writer.lock().take();
         if let Some(thread) = thread {
             // A panic of the writer was reported when it happened.
             let _ = thread.join();
@@ -383,7 +383,7 @@ impl LogWriter {
 
     /// Waits for the next group.
     fn take(&mut self) -> Group {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = self.shared.queue.lock();
         let wanted = self.group + queue.writes.len();
         queue.wake_at = wanted;
         let until = mono::now() + (self.sync_time / 2).clamp(GROUP_WAIT_MIN, GROUP_WAIT_MAX);
@@ -392,7 +392,7 @@ impl LogWriter {
             if rest.is_zero() {
                 break;
             }
-            queue = self.wait(queue, rest);
+            self.shared.wake.wait_for(&mut queue, rest);
         }
         queue.wake_at = 1;
         let sync_at = self.unsynced_since.map_or(Duration::MAX, |since| since + SYNC_WITHIN);
@@ -403,7 +403,7 @@ impl LogWriter {
             if rest.is_zero() {
                 break;
             }
-            queue = self.wait(queue, rest);
+            self.shared.wake.wait_for(&mut queue, rest);
         }
         self.group = queue.writes.len().max(1);
         Group {
@@ -414,11 +414,6 @@ impl LogWriter {
             snapshot: queue.snapshot.take(),
             closed: queue.closed,
         }
-    }
-
-    fn wait<'a>(&self, queue: MutexGuard<'a, Queue>, rest: Duration) -> MutexGuard<'a, Queue> {
-        let woken = self.shared.wake.wait_timeout(queue, rest);
-        woken.unwrap_or_else(PoisonError::into_inner).0
     }
 
     fn until_maintenance(&self) -> Duration {
@@ -470,7 +465,7 @@ impl LogWriter {
         if let Err(error) = synced {
             self.failed(&error);
         }
-        lock(&self.shared.facts).log_bytes = self.sizes.log_bytes;
+        self.shared.facts.lock().log_bytes = self.sizes.log_bytes;
     }
 
     /// Syncs what nobody waits for, once it is due or if it must be `now`.
@@ -508,7 +503,7 @@ impl LogWriter {
     /// A failed write or sync is never tried again on the same file: the page may be gone.
     fn failed(&mut self, failure: &io::Error) {
         // Further failures are expected until a segment can be made; metrics show how long that takes.
-        if lock(&self.shared.facts).healthy {
+        if self.shared.facts.lock().healthy {
             error!(
                 error = %failure,
                 "storage failed; keeping changes in memory until the disk accepts writes again; \
@@ -524,7 +519,7 @@ impl LogWriter {
         self.segment.take().iter().for_each(Segment::finish);
         self.must_snapshot = true;
         self.shared.counts.errors.inc();
-        let mut facts = lock(&self.shared.facts);
+        let mut facts = self.shared.facts.lock();
         if facts.healthy {
             self.retry_at = mono::now();
         }
@@ -571,7 +566,7 @@ impl LogWriter {
         let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.source));
         let spawned = std::thread::Builder::new().name("tocsin-snap".into()).spawn(move || {
             let result = snapshot(&shared.dir, number, &source);
-            lock(&shared.queue).snapshot = Some(result);
+            shared.queue.lock().snapshot = Some(result);
             shared.wake.notify_one();
         });
         self.snapshotting = spawned.is_ok();
@@ -586,7 +581,7 @@ impl LogWriter {
                 let log_bytes = self.segment.as_ref().map_or(0, |segment| segment.length);
                 self.sizes = Sizes { state_bytes: snapshot.bytes, log_bytes, segments: 1 };
                 keep_spare(&self.shared.dir);
-                let mut facts = lock(&self.shared.facts);
+                let mut facts = self.shared.facts.lock();
                 if !facts.healthy && self.segment.is_some() {
                     facts.healthy = true;
                     info!("storage works again");
@@ -967,7 +962,7 @@ mod tests {
         std::thread::scope(|scope| {
             let taking = scope.spawn(move || writer.take().writes);
             // From then on it waits, or has returned with nothing.
-            let is_waiting = || lock(&log.shared.queue).wake_at != 0;
+            let is_waiting = || log.shared.queue.lock().wake_at != 0;
             eventually("the writer waits", LIMIT, || is_waiting().then_some(()));
             log.append(changes(&[record(0)]), None);
             assert!(!taking.join().unwrap().is_empty());

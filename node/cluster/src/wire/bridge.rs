@@ -3,17 +3,17 @@
 
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use chitchat::ChitchatEnvelope;
 use chitchat::transport::{RecvOutcome, SendOutcome, Socket, Transport, UdpTransport};
+use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 
 use super::message::Message;
-use crate::base::lock::lock;
 
 /// Size limit of a datagram.
 const DATAGRAM_MAX: usize = 65_507;
@@ -48,7 +48,7 @@ impl Drop for Shim {
 impl Bridge {
     /// From now on gossip to `peer` uses this control connection.
     pub(crate) fn connected(self: &Arc<Self>, peer: SocketAddr, out: mpsc::Sender<Message>) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.outs.insert(peer, out);
         if !inner.shims.contains_key(&peer)
             && let Some(listens) = inner.listens
@@ -60,7 +60,7 @@ impl Bridge {
 
     /// chitchat listens at `address` from now on: every peer gets a new shim.
     fn listens(self: &Arc<Self>, address: SocketAddr) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.listens = Some(address);
         let peers: Vec<SocketAddr> = inner.outs.keys().copied().collect();
         inner.shims.clear();
@@ -83,7 +83,7 @@ impl Bridge {
             let mut buffer = vec![0; DATAGRAM_MAX];
             while let Ok(length) = receiver.recv(&mut buffer).await {
                 let message = Message::Gossip(Bytes::copy_from_slice(&buffer[..length]));
-                if let Some(out) = lock(&bridge.inner).outs.get(&peer) {
+                if let Some(out) = bridge.inner.lock().outs.get(&peer) {
                     // Gossip is repeated: a full queue may drop it.
                     let _ = out.try_send(message);
                 }
@@ -94,7 +94,7 @@ impl Bridge {
 
     /// Passes received gossip of `peer` to chitchat.
     pub(crate) fn deliver(&self, peer: SocketAddr, bytes: &[u8]) {
-        let socket = lock(&self.inner).shims.get(&peer).map(|shim| Arc::clone(&shim.socket));
+        let socket = self.inner.lock().shims.get(&peer).map(|shim| Arc::clone(&shim.socket));
         if let Some(socket) = socket {
             // Gossip is repeated.
             let _ = socket.try_send(bytes);
@@ -103,7 +103,7 @@ impl Bridge {
 
     /// Peers that gossip can reach now.
     pub(crate) fn peers(&self) -> Vec<SocketAddr> {
-        lock(&self.inner).shims.keys().copied().collect()
+        self.inner.lock().shims.keys().copied().collect()
     }
 }
 
@@ -135,7 +135,7 @@ impl Socket for BridgeSocket {
         to: SocketAddr,
         envelope: ChitchatEnvelope,
     ) -> anyhow::Result<SendOutcome> {
-        let shim = lock(&self.bridge.inner).shims.get(&to).map(|shim| shim.local);
+        let shim = self.bridge.inner.lock().shims.get(&to).map(|shim| shim.local);
         match shim {
             Some(shim) => self.socket.send(shim, envelope).await,
             None => Ok(SendOutcome { num_bytes_sent: 0 }),
@@ -145,7 +145,10 @@ impl Socket for BridgeSocket {
     async fn recv(&mut self) -> anyhow::Result<RecvOutcome> {
         loop {
             let outcome = self.socket.recv().await?;
-            let from = lock(&self.bridge.inner)
+            let from = self
+                .bridge
+                .inner
+                .lock()
                 .shims
                 .iter()
                 .find(|(_, shim)| shim.local == outcome.from_addr)

@@ -1,15 +1,15 @@
 //! Claims: a node asks its peers before each attempt to notify, so that connected nodes never send the same notification at once.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use hashbrown::HashMap;
+use parking_lot::Mutex;
 use tokio::sync::{broadcast, watch};
 
 use super::turn::{Release, TurnTable, Turns};
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::{Kind, Record, Stamp};
 
@@ -179,7 +179,7 @@ impl Claims {
 
     /// Opens a claim; replaces an open one of the same key.
     pub(crate) fn begin(&self, request: &ClaimRequest, score: u64, node: u64) -> u64 {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (kind, hold) = (request.kind, request.hold);
         let claim = Open { number, kind, score, node, hold, sent_at: None };
@@ -201,9 +201,9 @@ impl Claims {
         }
 
         // A node that asks has no request under way, even if its last release was lost.
-        lock(&self.turn_table).note(&asked.key, asked.node, Release::Abandoned, now);
+        self.turn_table.lock().note(&asked.key, asked.node, Release::Abandoned, now);
 
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let Some(claim) = open.get(&asked.key) else { return Answer::Grant };
         let in_flight = claim.sent_at.is_some_and(|at| now.saturating_sub(at) < claim.hold);
         let before =
@@ -219,21 +219,21 @@ impl Claims {
 
     /// Marks the claim as in flight, unless a peer has taken it over.
     fn sending(&self, key: &Bytes, number: u64) -> bool {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let claim = open.get_mut(key).filter(|claim| claim.number == number);
         claim.map(|claim| claim.sent_at = Some(mono::now())).is_some()
     }
 
     pub(crate) fn is_open(&self, key: &Bytes) -> bool {
-        lock(&self.open).contains_key(key)
+        self.open.lock().contains_key(key)
     }
 
     pub(crate) fn holds(&self, key: &Bytes, number: u64) -> bool {
-        lock(&self.open).get(key).is_some_and(|claim| claim.number == number)
+        self.open.lock().get(key).is_some_and(|claim| claim.number == number)
     }
 
     pub(crate) fn release(&self, key: &Bytes, number: u64, how: Release) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let Some(claim) = open.get_mut(key).filter(|claim| claim.number == number) else { return };
         let Open { kind, node, .. } = *claim;
 
@@ -244,7 +244,7 @@ impl Claims {
         }
         drop(open);
 
-        lock(&self.turn_table).note(key, node, how, mono::now());
+        self.turn_table.lock().note(key, node, how, mono::now());
         (self.on_release)(EndedClaim { key: key.clone(), kind, how });
         self.wake_waiting();
     }
@@ -256,7 +256,7 @@ impl Claims {
 
     /// A peer released `key`.
     pub(crate) fn released(&self, key: &Bytes, node: u64, how: Release) {
-        lock(&self.turn_table).note(key, node, how, mono::now());
+        self.turn_table.lock().note(key, node, how, mono::now());
 
         if matches!(how, Release::Failed | Release::Overdue) {
             // Fails only when nobody listens.
@@ -266,7 +266,7 @@ impl Claims {
     }
 
     pub(crate) fn turns_of(&self, key: &[u8]) -> Option<Turns> {
-        lock(&self.turn_table).get(key)
+        self.turn_table.lock().get(key)
     }
 
     pub(crate) fn busy(&self, by: String) -> Busy {
@@ -275,7 +275,7 @@ impl Claims {
 
     /// Attempts whose request is written and not answered yet.
     pub(crate) fn in_flight(&self) -> usize {
-        lock(&self.open).values().filter(|claim| claim.sent_at.is_some()).count()
+        self.open.lock().values().filter(|claim| claim.sent_at.is_some()).count()
     }
 }
 
@@ -393,13 +393,13 @@ mod tests {
         let claims = Arc::new(Claims::new(
             1,
             Box::new(move |ended| {
-                sink.lock().unwrap().push(ended.how);
+                sink.lock().push(ended.how);
             }),
         ));
         let number = claims.begin(&request(), 10, 1);
         let busy = claims.busy("b".into());
         drop(grant(&claims, number));
-        assert_eq!(*told.lock().unwrap(), vec![Release::Abandoned]);
+        assert_eq!(*told.lock(), vec![Release::Abandoned]);
         assert!(busy.changed.has_changed().unwrap());
     }
 }

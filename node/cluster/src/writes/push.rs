@@ -1,16 +1,16 @@
 //! Records queued for a peer, and the writes that wait for its acknowledgement.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tocsin_service::metrics::Counter;
 use tokio::sync::Notify;
 
 use super::wait::Wait;
-use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::Kind;
 
@@ -71,14 +71,14 @@ impl Link {
 
     /// Queues records from now on. Called before dialling: the peer must get everything written once it sees this node.
     pub(crate) fn open(&self) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.open = true;
         inner.sync_requested = true;
     }
 
     /// The connection has ended: the next digest sync sends what it lost.
     pub(crate) fn reset(&self) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.open = false;
         inner.forget();
     }
@@ -86,7 +86,7 @@ impl Link {
     pub(crate) fn set_live(&self, live: bool) {
         self.live.store(live, Ordering::Relaxed);
         if !live {
-            let mut inner = lock(&self.inner);
+            let mut inner = self.inner.lock();
             let waits = std::mem::take(&mut inner.waits);
             let lost = std::mem::take(&mut inner.lost);
             drop(inner);
@@ -106,12 +106,12 @@ impl Link {
 
     /// The age of the oldest write that the peer has not acknowledged.
     pub(crate) fn lag(&self, now: Duration) -> Option<Duration> {
-        lock(&self.inner).lag(now)
+        self.inner.lock().lag(now)
     }
 
     /// Queues encoded records; `wait` is notified when the peer has them.
     pub(crate) fn push(&self, batches: &[Bytes], wait: Option<Arc<Wait>>) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         if !inner.open {
             inner.lost.extend(wait);
             return;
@@ -136,7 +136,7 @@ impl Link {
 
     /// Takes batches of about `bytes`, with the number to acknowledge.
     pub(crate) fn take(&self, bytes: usize) -> Option<(u64, Vec<Bytes>)> {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         let mut taken = Vec::new();
         let mut size = 0;
         let mut last = 0;
@@ -161,7 +161,7 @@ impl Link {
     pub(crate) fn acked(&self, seq: u64) {
         let mut done = Vec::new();
         {
-            let mut inner = lock(&self.inner);
+            let mut inner = self.inner.lock();
             while inner.unacked.front().is_some_and(|(of, _)| *of <= seq) {
                 inner.unacked.pop_front();
             }
@@ -174,24 +174,24 @@ impl Link {
 
     /// Whether a digest sync was requested; clears the request.
     pub(crate) fn take_sync_request(&self) -> bool {
-        std::mem::take(&mut lock(&self.inner).sync_requested)
+        std::mem::take(&mut self.inner.lock().sync_requested)
     }
 
     /// Requests a digest sync.
     pub(crate) fn request_sync(&self) {
-        lock(&self.inner).sync_requested = true;
+        self.inner.lock().sync_requested = true;
         self.sync_wake.notify_one();
     }
 
     /// A digest sync is done; a kind that did not differ lacked nothing.
     pub(crate) fn synced(&self, missing: &[(Kind, usize)]) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.missing.values_mut().for_each(|count| *count = 0);
         inner.missing.extend(missing.iter().copied());
     }
 
     pub(crate) fn facts(&self, now: Duration) -> LinkFacts {
-        let inner = lock(&self.inner);
+        let inner = self.inner.lock();
         LinkFacts {
             queued_bytes: inner.bytes,
             queued: inner.queue.len(),

@@ -1,12 +1,12 @@
 //! What a write waits for: the disk and acknowledgements of peers. The cluster's own thread keeps the timeouts.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use crate::base::lock::lock;
 use crate::base::mono;
 
 /// Limit of a silence's wait for any copy. Its author is then told that it failed, although it is in effect and may yet be stored.
@@ -116,20 +116,20 @@ impl Wait {
     }
 
     pub(crate) fn disk(&self, done: bool) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.disk = if done { DiskState::Done } else { DiskState::Failed };
         inner.settle();
     }
 
     pub(crate) fn acked(&self) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.acked += 1;
         inner.settle();
     }
 
     /// A peer that was asked is no longer live: it is not waited for.
     pub(crate) fn peer_gone(&self) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.asked = inner.asked.saturating_sub(1);
         inner.live = inner.live.saturating_sub(1);
         inner.settle();
@@ -137,13 +137,13 @@ impl Wait {
 
     /// Notes that a timeout has passed.
     pub(crate) fn expire(&self) {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         inner.timeouts += 1;
         inner.settle();
     }
 
     fn is_over(&self) -> bool {
-        lock(&self.inner).answer.is_none()
+        self.inner.lock().answer.is_none()
     }
 }
 
@@ -187,7 +187,7 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     pub(crate) fn add(&self, wait: &Arc<Wait>, bound: Duration) {
         let entry = (mono::now() + bound, Arc::downgrade(wait));
-        let mut queues = lock(&self.queues);
+        let mut queues = self.queues.lock();
         let at = queues.iter().position(|(of, _)| *of == bound).unwrap_or_else(|| {
             queues.push((bound, VecDeque::new()));
             queues.len() - 1
@@ -206,7 +206,7 @@ impl Deadlines {
 
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn has_pending(&self) -> bool {
-        let queues = lock(&self.queues);
+        let queues = self.queues.lock();
         let waits = queues.iter().flat_map(|(_, queue)| queue);
         waits.filter_map(|(_, wait)| wait.upgrade()).any(|wait| !wait.is_over())
     }
@@ -215,7 +215,7 @@ impl Deadlines {
     fn sweep(&self, now: Duration) -> Option<Duration> {
         let mut due = Vec::new();
         let mut next = None::<Duration>;
-        for (_, queue) in lock(&self.queues).iter_mut() {
+        for (_, queue) in self.queues.lock().iter_mut() {
             while let Some((at, wait)) = queue.front() {
                 let Some(wait) = wait.upgrade().filter(|wait| !wait.is_over()) else {
                     queue.pop_front();
@@ -346,7 +346,7 @@ mod tests {
         drop(add());
         let (_open, mut outcome) = add();
         (0..100).for_each(|_| drop(add()));
-        assert_eq!(lock(&deadlines.queues)[0].1.len(), 3);
+        assert_eq!(deadlines.queues.lock()[0].1.len(), 3);
         deadlines.sweep(Duration::MAX);
         assert_eq!(outcome.try_recv().unwrap().degraded, Some(DegradedReason::Peers));
     }

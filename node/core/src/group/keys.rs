@@ -1,9 +1,10 @@
 //! The texts of group keys, each once in memory.
 
 use std::hash::BuildHasher as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hashbrown::{DefaultHashBuilder, HashSet, HashTable};
+use parking_lot::Mutex;
 
 /// Shared by the groups and by the records of their notifications, which outlive them. With `group_by: [...]` a key is
 /// the largest part of either.
@@ -43,7 +44,7 @@ impl GroupKeys {
 
     /// The hash of this text, and its one copy.
     pub fn shared(&self, key: &str) -> (u64, Arc<str>) {
-        let (hash, mut texts) = (self.hash(key), self.lock());
+        let (hash, mut texts) = (self.hash(key), self.texts.lock());
         let entry = texts.entry(hash, |(_, text)| **text == *key, |(hash, _)| *hash);
         entry.or_insert_with(|| (hash, key.into())).get().clone()
     }
@@ -51,7 +52,7 @@ impl GroupKeys {
     /// Whether a group or a record has had this key since the last [`GroupKeys::sweep`].
     #[must_use]
     pub fn contains(&self, key: &str) -> bool {
-        self.lock().find(self.hash(key), |(_, text)| **text == *key).is_some()
+        self.texts.lock().find(self.hash(key), |(_, text)| **text == *key).is_some()
     }
 
     /// Estimated memory of the keys that are not in `current`.
@@ -60,18 +61,14 @@ impl GroupKeys {
         /// The entry in the map, and the header of the text.
         const KEY_BYTES: usize = 72;
 
-        let texts = self.lock();
+        let texts = self.texts.lock();
         let past = texts.iter().filter(|(_, key)| !current.contains(key));
         past.map(|(_, key)| KEY_BYTES + key.len()).sum()
     }
 
     /// Frees the keys that nobody holds.
     pub fn sweep(&self) {
-        self.lock().retain(|(_, key)| Arc::strong_count(key) > 1);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ByKey<Arc<str>>> {
-        self.texts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.texts.lock().retain(|(_, key)| Arc::strong_count(key) > 1);
     }
 }
 

@@ -1,8 +1,7 @@
 //! A compiled expression of predictable size: a lazy DFA with one bounded cache. `regex::Regex`
 //! keeps several engines, and megabytes of cache for each thread.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use regex_automata::Input;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{NFA, WhichCaptures};
@@ -42,7 +41,7 @@ impl Automaton {
     }
 
     pub(super) fn is_match(&self, text: &str) -> bool {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         let found = self.dfa.try_search_fwd(&mut cache, &Input::new(text).earliest(true));
 
         debug_assert!(found.is_ok(), "the DFA has no quit bytes and never gives up");

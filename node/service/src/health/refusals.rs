@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{Code, Finding};
@@ -60,7 +60,7 @@ impl Refusals {
     /// Adds a refusal. `error` is what the sender was told.
     pub fn record(&self, status: u16, sender: IpAddr, error: &str, now: Timestamp) {
         let now_ms = now.as_millisecond();
-        let mut streaks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streaks = self.0.lock();
         let previous = streaks.get(cause(status)).filter(|one| one.is_within(KEEP_MS, now));
 
         let streak = RefusalStreak {
@@ -75,7 +75,7 @@ impl Refusals {
 
     /// The streaks that may still be part of a finding.
     pub fn recent(&self, now: Timestamp) -> Vec<RefusalStreak> {
-        let streaks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let streaks = self.0.lock();
         streaks.values().filter(|streak| streak.is_within(KEEP_MS, now)).cloned().collect()
     }
 }

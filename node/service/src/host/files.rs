@@ -5,9 +5,10 @@ use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 
 use super::{HostError, Job, Subject, job, real_uptime};
@@ -169,7 +170,7 @@ fn shown(path: &Path) -> String {
 }
 
 fn known_files() -> MutexGuard<'static, BTreeMap<PathBuf, KnownFile>> {
-    LAST_GOOD.lock().unwrap_or_else(PoisonError::into_inner)
+    LAST_GOOD.lock()
 }
 
 #[cfg(test)]

@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -174,8 +175,8 @@ impl<T: Send + 'static> Job<T> {
 
 /// The subjects whose job is overdue and has run for at least `age`.
 pub(super) fn overdue(age: Duration) -> Vec<Subject> {
-    let queues = Vec::from_iter(lock(&QUEUES).values().filter_map(Weak::upgrade));
-    let has_hung = |queue: &&Arc<Queue>| lock(&queue.state).is_overdue(age);
+    let queues = Vec::from_iter(QUEUES.lock().values().filter_map(Weak::upgrade));
+    let has_hung = |queue: &&Arc<Queue>| queue.state.lock().is_overdue(age);
 
     queues.iter().filter(has_hung).map(|queue| queue.subject.clone()).collect()
 }
@@ -207,7 +208,7 @@ impl QueueState {
 
 impl Queue {
     fn of(subject: &Subject) -> Arc<Self> {
-        let mut queues = lock(&QUEUES);
+        let mut queues = QUEUES.lock();
         if let Some(queue) = queues.get(subject).and_then(Weak::upgrade) {
             return queue;
         }
@@ -220,7 +221,7 @@ impl Queue {
 
     /// The number of the first job whose result is recent enough for a caller who arrives now.
     fn first_fresh_job(&self) -> Result<u64, HostError> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if state.is_overdue(Duration::ZERO) {
             return Err(HostError::Overdue);
         }
@@ -231,7 +232,7 @@ impl Queue {
     }
 
     fn result_since<T: 'static>(&self, first_job: u64, copy: fn(&T) -> T) -> Option<T> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let (_, result) = state.shared.as_ref().filter(|(job, _)| *job >= first_job)?;
         result.downcast_ref().map(copy)
     }
@@ -239,7 +240,7 @@ impl Queue {
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        let mut queues = lock(&QUEUES);
+        let mut queues = QUEUES.lock();
 
         // A later caller may already have made a new queue.
         if queues.get(&self.subject).is_some_and(|queue| queue.strong_count() == 0) {
@@ -256,7 +257,7 @@ struct Turn {
 
 impl Turn {
     fn begin(queue: Arc<Queue>, permit: OwnedSemaphorePermit, deadline: Duration) -> Self {
-        let mut state = lock(&queue.state);
+        let mut state = queue.state.lock();
         state.last_job += 1;
         state.running = Some((real_uptime(), deadline));
         drop(state);
@@ -265,14 +266,14 @@ impl Turn {
     }
 
     fn share(&self, result: impl Any + Send) {
-        let mut state = lock(&self.queue.state);
+        let mut state = self.queue.state.lock();
         state.shared = Some((state.last_job, Box::new(result)));
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        lock(&self.queue.state).running = None;
+        self.queue.state.lock().running = None;
         CURRENT.with_borrow_mut(|current| current.take_if(|own| *own == self.queue.subject));
     }
 }
@@ -297,10 +298,6 @@ fn block_on<F: Future>(patience: Duration, future: F) -> Option<F::Output> {
         }
         std::thread::park_timeout(end.checked_sub(real_uptime())?);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -334,7 +331,7 @@ mod tests {
         assert_eq!(Job::new(Subject::File("/works".into()), LONG, || 3).run().await, Ok(3));
 
         drop(release);
-        let has_ended = || !lock(&QUEUES).contains_key(&subject);
+        let has_ended = || !QUEUES.lock().contains_key(&subject);
         tocsin_testkit::until("the job ends", has_ended).await;
         assert_eq!(Job::new(subject, LONG, || 4).run_blocking(), Ok(4));
     }

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -142,7 +143,7 @@ fn with_port(mut addresses: Vec<SocketAddr>, port: u16) -> Vec<SocketAddr> {
 }
 
 fn known_names() -> MutexGuard<'static, KnownNames> {
-    KNOWN_NAMES.lock().unwrap_or_else(PoisonError::into_inner)
+    KNOWN_NAMES.lock()
 }
 
 /// The last addresses of names. When the table is full, the least recently used name is removed.

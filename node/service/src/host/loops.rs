@@ -6,9 +6,10 @@
 use std::cell::RefCell;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tracing::{error, info};
 
 use super::cadence::Cadence;
@@ -69,7 +70,7 @@ impl Loops {
     pub fn beat(self: &Arc<Self>, name: &str) -> impl Future<Output = ()> + use<> {
         let age = AtomicU64::new(0);
         let pulse = Arc::new(Pulse { name: name.to_owned(), age, loops: Arc::clone(self) });
-        self.pulses().push(Arc::downgrade(&pulse));
+        self.pulses.lock().push(Arc::downgrade(&pulse));
 
         async move {
             // The threads of a runtime with several threads also do work that blocks no loop.
@@ -93,7 +94,7 @@ impl Loops {
             return None;
         }
 
-        let pulses = Vec::from_iter(self.pulses().iter().filter_map(Weak::upgrade));
+        let pulses = Vec::from_iter(self.pulses.lock().iter().filter_map(Weak::upgrade));
         let slowest = pulses.iter().max_by_key(|pulse| pulse.age.load(Relaxed))?;
         (slowest.age.load(Relaxed) > limit).then(|| slowest.name.clone())
     }
@@ -107,12 +108,9 @@ impl Loops {
 
     fn tick(&self) {
         self.since_long_work.fetch_add(1, Relaxed);
-        self.pulses()
+        self.pulses
+            .lock()
             .retain(|pulse| pulse.upgrade().map(|pulse| pulse.age.fetch_add(1, Relaxed)).is_some());
-    }
-
-    fn pulses(&self) -> MutexGuard<'_, Vec<Weak<Pulse>>> {
-        self.pulses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

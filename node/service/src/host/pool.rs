@@ -3,9 +3,9 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::runtime::Handle;
 
 use super::real_uptime;
@@ -57,7 +57,7 @@ impl Pool {
     }
 
     fn enqueue(&'static self, task: Task, may_wait: bool) -> Result<(), Task> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.idle <= state.queue.len() {
             let thread = std::thread::Builder::new().name(self.name.to_owned());
             if thread.spawn(|| self.work()).is_ok() {
@@ -76,7 +76,7 @@ impl Pool {
 
     fn work(&self) {
         let mut has_memory_to_return = false;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
 
         loop {
             if let Some((task, runtime)) = state.queue.pop_front() {
@@ -84,15 +84,13 @@ impl Pool {
                 drop(state);
                 has_memory_to_return |= run(task, runtime) > SHORT_TASK;
 
-                state = self.lock();
+                state = self.state.lock();
                 state.idle += 1;
                 continue;
             }
 
             let patience = if has_memory_to_return { memory::RETURN_AFTER / 2 } else { IDLE_MAX };
-            let woken = self.wake.wait_timeout(state, patience);
-            let (guard, wait) = woken.unwrap_or_else(PoisonError::into_inner);
-            state = guard;
+            let wait = self.wake.wait_for(&mut state, patience);
             if !wait.timed_out() || !state.queue.is_empty() {
                 continue;
             }
@@ -100,17 +98,13 @@ impl Pool {
             if std::mem::take(&mut has_memory_to_return) {
                 drop(state);
                 memory::return_unused();
-                state = self.lock();
+                state = self.state.lock();
             } else if state.threads > 1 {
                 state.threads -= 1;
                 state.idle -= 1;
                 return;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

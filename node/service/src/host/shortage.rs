@@ -1,7 +1,8 @@
 //! What the host has recently refused to this process.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::real_uptime;
 
@@ -19,11 +20,11 @@ pub struct Shortage(Mutex<Option<Duration>>);
 impl Shortage {
     /// Notes a refusal.
     pub fn note(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(real_uptime());
+        *self.0.lock() = Some(real_uptime());
     }
 
     pub(crate) fn is_recent(&self) -> bool {
-        let at = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = *self.0.lock();
         at.is_some_and(|at| real_uptime().saturating_sub(at) < REPORTED_FOR)
     }
 }

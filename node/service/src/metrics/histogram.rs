@@ -1,7 +1,8 @@
 //! Histograms with fixed bounds, and beside them Prometheus' native buckets, whose bounds are powers of one factor.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{Metric, Sample};
 
@@ -54,7 +55,7 @@ impl Histogram {
     }
 
     fn lock(&self) -> MutexGuard<'_, Observations> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! The operating system's trust store. It is read once; a read that has failed, even in part, is
 //! repeated.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::CertificateDer;
 
 use super::servers::TrustStore;
@@ -82,5 +83,5 @@ fn read() -> (Vec<CertificateDer<'static>>, bool) {
 }
 
 fn loaded() -> MutexGuard<'static, Option<Loaded>> {
-    LOADED.lock().unwrap_or_else(PoisonError::into_inner)
+    LOADED.lock()
 }

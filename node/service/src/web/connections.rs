@@ -1,11 +1,9 @@
 //! All open connections of a server. When there are too many, the one for which the server has waited longest, for a request or for
 //! the rest of one, is closed for the new one. When an address has too many, one of its own is closed.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
+
+use parking_lot::Mutex;
 
 use super::activity::Activity;
 
@@ -49,7 +47,7 @@ impl Connections {
         address: IpAddr,
     ) -> Option<Permit> {
         let address = client_network(address);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let full_of_one = self.of_one <= inner.by_address.get(&address).copied().unwrap_or(0);
         if full_of_one || self.max <= inner.open.len() {
             let others = inner.open.iter().filter(|(_, (of, _))| !full_of_one || *of == address);
@@ -62,10 +60,6 @@ impl Connections {
         inner.open.insert(number, (address, activity));
         *inner.by_address.entry(address).or_default() += 1;
         Some(Permit { connections: Arc::clone(self), number })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -93,7 +87,7 @@ pub fn client_network(address: IpAddr) -> IpAddr {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.connections.lock().remove(self.number);
+        self.connections.inner.lock().remove(self.number);
     }
 }
 

@@ -6,11 +6,12 @@ use std::{
     collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -138,7 +139,7 @@ impl Gate {
         request: &Request<B>,
     ) -> Result<(HeaderMap, BasicLogin), Box<Response<Body>>> {
         let now = Instant::now();
-        if self.bucket.as_ref().is_some_and(|bucket| !lock(bucket).take(now)) {
+        if self.bucket.as_ref().is_some_and(|bucket| !bucket.lock().take(now)) {
             return Err(Box::new(refusal(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests\n")));
         }
 
@@ -180,7 +181,7 @@ impl Gate {
     }
 
     fn current(&self) -> Arc<Loaded> {
-        Arc::clone(&lock(&self.current))
+        Arc::clone(&self.current.lock())
     }
 
     /// Reads the files again if one has changed. While a file hangs, the last good state stays.
@@ -189,9 +190,9 @@ impl Gate {
         let current = Arc::clone(&self.current);
         let now = Instant::now();
         let check = move || {
-            let previous = Arc::clone(&lock(&current));
+            let previous = Arc::clone(&current.lock());
             if let Some(loaded) = load_if_changed(&path, &previous, now) {
-                *lock(&current) = Arc::new(loaded);
+                *current.lock() = Arc::new(loaded);
             }
         };
 
@@ -227,10 +228,6 @@ fn load_if_changed(path: &Path, previous: &Loaded, now: Instant) -> Option<Loade
             failed: Some((now, why)),
         }
     }))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn load(path: &Path) -> Result<Loaded, GateError> {

@@ -4,10 +4,11 @@ use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use base64::Engine;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use super::settings;
@@ -132,7 +133,7 @@ impl Passwords {
     }
 
     fn results(&self) -> MutexGuard<'_, HashMap<(u64, u64), bool>> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+        self.results.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 //! Collects changes of acknowledgements into the actions that chats are told of.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ownership::AckEffect;
 use tocsin_core::silence::Silence;
@@ -47,7 +47,7 @@ impl OwnerActions {
         &self,
         changes: impl IntoIterator<Item = (OwnerChange, &'a Silence)>,
     ) -> bool {
-        let mut actions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut actions = self.0.lock();
         let was_empty = actions.is_empty();
 
         for (change, silence) in changes {
@@ -57,7 +57,7 @@ impl OwnerActions {
     }
 
     pub(in crate::engine) fn take(&self) -> Vec<Action> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 

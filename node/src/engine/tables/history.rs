@@ -1,12 +1,13 @@
 //! The table of notification histories: the last attempts of each integration for each group.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
@@ -200,7 +201,7 @@ impl HistoryTable {
     }
 
     fn latest_by_key(&self, key: &str) -> Option<Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+        self.latest.lock().get(key).cloned()
     }
 
     /// Changes with every history, but not with a further failure: open pages would load again at every retry.
@@ -255,7 +256,7 @@ impl HistoryTable {
     /// `new` is the decoded body of the record.
     fn store(&self, key: &str, record: &Record, new: &StoredHistory) {
         let (group, integration) = keyed::split(key);
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         let known = match latest.get_mut(integration) {
             Some(known) => known,
             None => latest.entry(integration.into()).or_default(),
@@ -278,7 +279,7 @@ impl HistoryTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Box<[u8]>>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rows.lock()
     }
 }
 
@@ -413,7 +414,7 @@ mod tests {
     fn an_integration_fails_until_it_takes_something_of_any_group() {
         let histories = super::super::Tables::default().history;
         let failing = || {
-            let latest = histories.latest.lock().unwrap();
+            let latest = histories.latest.lock();
             let failing = latest[":ops/webhook/1"].failing.as_ref();
             failing.map(|one| (one.since.as_second(), one.at.as_second(), one.why.to_string()))
         };

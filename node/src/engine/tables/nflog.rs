@@ -1,11 +1,12 @@
 //! The table of the notification log: the last notification of each integration for each group.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
@@ -48,7 +49,7 @@ impl LogTable {
     /// The last notification of an integration for a group.
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<Logged> {
-        self.lock().get(key.text()).map(logged)
+        self.rows.lock().get(key.text()).map(logged)
     }
 
     /// The same, if its time and stamp are wanted.
@@ -57,20 +58,21 @@ impl LogTable {
         key: &EntryKey,
         is_wanted: impl Fn(Timestamp, Stamp) -> bool,
     ) -> Option<Logged> {
-        self.lock()
+        self.rows
+            .lock()
             .get(key.text())
             .filter(|row| is_wanted(row.value.timestamp.get(), row.stamp))
             .map(logged)
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = String> + use<> {
-        self.lock().keys()
+        self.rows.lock().keys()
     }
 
     /// How many entries there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.lock().len()
+        self.rows.lock().len()
     }
 
     /// Whether there are none.
@@ -81,7 +83,7 @@ impl LogTable {
 
     /// Estimated memory of the records whose groups are not in `current`, without the groups' keys.
     pub(in crate::engine) fn past_bytes(&self, current: &KeySet) -> usize {
-        self.lock().past_bytes(current, |entry| size_of_val(&*entry.hashes))
+        self.rows.lock().past_bytes(current, |entry| size_of_val(&*entry.hashes))
     }
 
     /// Every entry, each as it is when it is read.
@@ -91,17 +93,17 @@ impl LogTable {
 
     /// The entry for one of [`LogTable::keys`].
     pub(crate) fn by_text(&self, key: &str) -> Option<(EntryKey, Logged)> {
-        self.lock().get(key).and_then(|row| Some((row.value.key(key)?, logged(row))))
+        self.rows.lock().get(key).and_then(|row| Some((row.value.key(key)?, logged(row))))
     }
 
     /// The hashes of all alerts that some integration was notified of as firing.
     pub(in crate::engine) fn firing(&self) -> HashSet<AlertHash> {
-        self.lock().values().flat_map(|entry| entry.hashes().0).copied().collect()
+        self.rows.lock().values().flat_map(|entry| entry.hashes().0).copied().collect()
     }
 
     /// The last notification of a node before that moment. Imported entries prove no node's uptime.
     pub(in crate::engine) fn last(&self, before: Timestamp) -> Option<Timestamp> {
-        let rows = self.lock();
+        let rows = self.rows.lock();
         let own = rows.rows().filter(|row| !row.stamp.is_imported());
         own.map(|row| row.value.timestamp.get()).filter(|at| *at < before).max()
     }
@@ -117,7 +119,7 @@ impl LogTable {
     ) {
         writer.put_decoded(draft(key, &entry, expires_at), moment.0, |record| {
             let entry = PackedEntry::new(key, entry, self.clock.now());
-            self.lock().put(key.text(), record, entry);
+            self.rows.lock().put(key.text(), record, entry);
         });
     }
 
@@ -126,17 +128,13 @@ impl LogTable {
         &self,
         kept: &KeySet,
     ) -> impl Iterator<Item = String> + use<> {
-        self.lock().evicted_keys(kept)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, KeyedRows<PackedEntry>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rows.lock().evicted_keys(kept)
     }
 }
 
 impl Table for LogTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        self.lock().stamp(key)
+        self.rows.lock().stamp(key)
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
@@ -147,25 +145,25 @@ impl Table for LogTable {
             ));
         }
         let entry = PackedEntry::new(&key, entry, self.clock.now());
-        self.lock().put(key.text(), record, entry);
+        self.rows.lock().put(key.text(), record, entry);
         Ok(())
     }
 
     fn is_evicted(&self, record: &Record) -> bool {
-        self.lock().is_evicted(record)
+        self.rows.lock().is_evicted(record)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
         let body = |key: &str, entry: &PackedEntry| Some(encode(&entry.key(key)?, &entry.get()));
-        self.lock().record(kind::LOG, key, body)
+        self.rows.lock().record(kind::LOG, key, body)
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        self.lock().walk(visit);
+        self.rows.lock().walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        self.lock().remove(key);
+        self.rows.lock().remove(key);
     }
 }
 

@@ -1,9 +1,10 @@
 //! What releases without ledgers store beside the notification log. This release only reads it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hashbrown::HashSet;
+use parking_lot::Mutex;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, kind};
 use tocsin_core::group::{GroupKeys, KeySet};
 use tocsin_core::label::AlertHash;
@@ -51,13 +52,13 @@ impl NotifiedTable {
     pub(in crate::engine) fn get(&self, key: &EntryKey) -> Notified {
         let logged = self.log.get(key);
         let entry = logged.as_ref().map(|logged| &logged.entry);
-        let notified = Notified::new(entry, self.lock().get(key.text()).map(|row| &row.value));
+        let notified = Notified::new(entry, self.rows.lock().get(key.text()).map(|row| &row.value));
         notified.with_unconfirmed(&self.history.unconfirmed(key, entry))
     }
 
     /// The keys for which [`NotifiedTable::get`] may find something. A key may occur twice.
     pub(in crate::engine) fn keys(&self) -> impl Iterator<Item = String> {
-        let own = self.lock().keys();
+        let own = self.rows.lock().keys();
         let unlogged =
             own.chain(self.history.keys()).filter(|key| self.log.stamp(key.as_bytes()).is_none());
         self.log.keys().chain(unlogged)
@@ -66,7 +67,7 @@ impl NotifiedTable {
     /// The hashes of all alerts whose end some integration is still to be notified of.
     pub(in crate::engine) fn unresolved(&self) -> HashSet<AlertHash> {
         let mut all = self.log.firing();
-        all.extend(self.lock().values().flat_map(|notified| &notified.unresolved));
+        all.extend(self.rows.lock().values().flat_map(|notified| &notified.unresolved));
         all
     }
 
@@ -75,39 +76,35 @@ impl NotifiedTable {
         &self,
         kept: &KeySet,
     ) -> impl Iterator<Item = String> + use<> {
-        self.lock().evicted_keys(kept)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, KeyedRows<Notified>> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rows.lock().evicted_keys(kept)
     }
 }
 
 impl Table for NotifiedTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        self.lock().stamp(key)
+        self.rows.lock().stamp(key)
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let (key, notified) = (body::text(&record.key)?, decode(&record.body)?);
-        self.lock().put(key, record, notified);
+        self.rows.lock().put(key, record, notified);
         Ok(())
     }
 
     fn is_evicted(&self, record: &Record) -> bool {
-        self.lock().is_evicted(record)
+        self.rows.lock().is_evicted(record)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        self.lock().record(kind::NOTIFIED, key, |_, notified| Some(encode(notified)))
+        self.rows.lock().record(kind::NOTIFIED, key, |_, notified| Some(encode(notified)))
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        self.lock().walk(visit);
+        self.rows.lock().walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        self.lock().remove(key);
+        self.rows.lock().remove(key);
     }
 }
 

@@ -1,10 +1,11 @@
 //! The table of silences, with compiled matchers and an index of which silence which alerts.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup};
@@ -142,7 +143,7 @@ impl SilenceTable {
     /// Retires the silences that users no longer see.
     pub(in crate::engine) fn retire_unlisted(&self) {
         let since = self.listed_since();
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let unlisted = inner.rows.iter().filter(|(_, row)| row.silence.ends_at <= since);
 
         for id in Vec::from_iter(unlisted.map(|(id, _)| id.clone())) {
@@ -166,7 +167,7 @@ impl SilenceTable {
     /// The silence with that identity, unless it ended before `since`.
     #[must_use]
     pub fn get(&self, id: &str, since: Timestamp) -> Option<Arc<Silence>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let silence = &inner.rows.get(id)?.silence;
         (since < silence.ends_at).then(|| Arc::clone(silence))
     }
@@ -174,7 +175,7 @@ impl SilenceTable {
     /// Every silence that did not end before `since`, in no order.
     #[must_use]
     pub fn all(&self, since: Timestamp) -> Vec<Arc<Silence>> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let known = inner.rows.values().map(|row| &row.silence);
         known.filter(|silence| since < silence.ends_at).map(Arc::clone).collect()
     }
@@ -182,22 +183,22 @@ impl SilenceTable {
     /// How many there are that did not end before `since`.
     #[must_use]
     pub fn len(&self, since: Timestamp) -> usize {
-        self.lock().rows.values().filter(|row| since < row.silence.ends_at).count()
+        self.inner.lock().rows.values().filter(|row| since < row.silence.ends_at).count()
     }
 
     /// Estimated memory of all compiled regular expressions.
     pub(in crate::engine) fn compiled_bytes(&self) -> usize {
-        self.lock().compiled_bytes
+        self.inner.lock().compiled_bytes
     }
 
     /// Estimated memory of all silences, without their compiled regular expressions.
     pub(in crate::engine) fn stored_bytes(&self) -> usize {
-        self.lock().stored_bytes
+        self.inner.lock().stored_bytes
     }
 
     /// How many records there are, retired ones included.
     pub(in crate::engine) fn stored_len(&self) -> usize {
-        let inner = self.lock();
+        let inner = self.inner.lock();
 
         inner.rows.len() + inner.retired.len()
     }
@@ -208,14 +209,14 @@ impl SilenceTable {
         creator: &str,
         bytes: impl Fn(&Silence) -> usize,
     ) -> usize {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let own = inner.rows.values().filter(|row| *row.silence.created_by == *creator);
         own.map(|row| bytes(&row.silence)).sum()
     }
 
     /// The silences whose original end is before that time, each with that end and its ID.
     pub(in crate::engine) fn ended_before(&self, before: Timestamp) -> Vec<(Timestamp, Box<str>)> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let listed =
             inner.rows.iter().map(|(id, row)| (id, row.silence.ends_at, row.expires_at_ms));
         let retired = inner.retired.iter().map(|(id, row)| (id, row.ends_at, row.expires_at_ms));
@@ -234,14 +235,14 @@ impl SilenceTable {
 
     /// How many are in the index of matchers.
     pub(in crate::engine) fn indexed(&self) -> usize {
-        self.lock().silencer.len()
+        self.inner.lock().silencer.len()
     }
 
     /// How many are active, pending and expired, those that ended before `since` not counted.
     #[must_use]
     pub fn counts(&self, now: Timestamp, since: Timestamp) -> [usize; 3] {
         let mut counts = [0; 3];
-        for row in self.lock().rows.values().filter(|row| since < row.silence.ends_at) {
+        for row in self.inner.lock().rows.values().filter(|row| since < row.silence.ends_at) {
             let place = match row.silence.state(now) {
                 State::Active => 0,
                 State::Pending => 1,
@@ -260,7 +261,7 @@ impl SilenceTable {
         labels: &dyn Lookup,
         now: Timestamp,
     ) -> Vec<Box<str>> {
-        self.lock().silencer.silenced_by(alert, labels, now)
+        self.inner.lock().silencer.silenced_by(alert, labels, now)
     }
 
     /// The last time until `now` at which a silence of the alert ended.
@@ -270,12 +271,12 @@ impl SilenceTable {
         labels: &dyn Lookup,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        self.lock().silencer.last_end(alert, labels, now)
+        self.inner.lock().silencer.last_end(alert, labels, now)
     }
 
     /// The acknowledgements of an alert, whatever their state.
     pub(in crate::engine) fn acknowledgements(&self, alert: Fingerprint) -> Vec<Arc<Silence>> {
-        self.lock().silencer.acknowledgements(alert).cloned().collect()
+        self.inner.lock().silencer.acknowledgements(alert).cloned().collect()
     }
 
     /// The ID of each active acknowledgement, after its alert.
@@ -283,7 +284,7 @@ impl SilenceTable {
         &self,
         now: Timestamp,
     ) -> Vec<(Fingerprint, Box<str>)> {
-        let rows = self.lock();
+        let rows = self.inner.lock();
         let all = rows.silencer.all_acknowledgements();
         let active = all.filter(|(_, silence)| silence.state(now) == State::Active);
 
@@ -302,7 +303,7 @@ impl SilenceTable {
 
     /// Forgets which silences match an alert.
     pub(in crate::engine) fn forget(&self, alert: Fingerprint) {
-        self.lock().silencer.forget(alert);
+        self.inner.lock().silencer.forget(alert);
     }
 
     /// Waits until a silence is changed or removed.
@@ -312,18 +313,14 @@ impl SilenceTable {
 
     /// Changes with every silence.
     pub(in crate::engine) fn version(&self) -> u64 {
-        self.lock().version
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SilenceRows> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().version
     }
 }
 
 impl Table for SilenceTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         let id = body::text(key).ok()?;
-        let inner = self.lock();
+        let inner = self.inner.lock();
 
         let listed = inner.rows.get(id).map(|row| (row.stamp, row.expires_at_ms));
         listed.or_else(|| inner.retired.get(id).map(|row| (row.stamp, row.expires_at_ms)))
@@ -343,7 +340,7 @@ impl Table for SilenceTable {
             let Record { stamp, expires_at_ms, .. } = *record;
             let row = RetiredRow { stamp, expires_at_ms, ends_at, body: record.body[..].into() };
 
-            let mut inner = self.lock();
+            let mut inner = self.inner.lock();
             if inner.take(id).is_some() {
                 self.changed.notify_one();
             }
@@ -357,7 +354,7 @@ impl Table for SilenceTable {
         });
         let silence = Arc::new(silence?);
 
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.remove_retired(id);
         inner.version += 1;
         inner.silencer.put(Arc::clone(&silence));
@@ -389,7 +386,7 @@ impl Table for SilenceTable {
 
     fn read(&self, key: &[u8]) -> Option<Record> {
         let id = body::text(key).ok()?;
-        let inner = self.lock();
+        let inner = self.inner.lock();
 
         let (stamp, expires_at_ms, body) = match inner.rows.get(id) {
             Some(row) => (row.stamp, row.expires_at_ms, row.body().into()),
@@ -402,7 +399,7 @@ impl Table for SilenceTable {
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
 
         for (id, row) in &inner.rows {
             visit(id.as_bytes(), row.stamp, row.expires_at_ms);
@@ -414,7 +411,7 @@ impl Table for SilenceTable {
 
     fn remove(&self, key: &[u8]) {
         let Ok(id) = body::text(key) else { return };
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
 
         inner.take(id);
         inner.remove_retired(id);

@@ -1,11 +1,11 @@
 //! The table of alerts' timelines: what happened to each alert in each of its groups. The group's owner writes them.
 
 use std::cmp::Reverse;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use tocsin_cluster::{Malformed, Record, Stamp, Table, Writer, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::report::{Days, Tally};
@@ -383,7 +383,7 @@ impl TimelineTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, TimelineRows> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 //! Webhooks: upstream's JSON document, or a configured payload.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::Method;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tocsin_core::time;
 use tocsin_go::json::{push, push_array, push_labels, push_string};
@@ -171,7 +171,7 @@ impl Notify for Sender {
 
 impl Sender {
     fn address(&self, text: String) -> Result<Url, SendError> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some((_, url)) = last.as_ref().filter(|(known, _)| *known == text) {
             return Ok(url.clone());
         }

@@ -1,10 +1,10 @@
 //! WeChat: messages of a corporate agent.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::Method;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tracing::error;
@@ -198,7 +198,7 @@ impl Notify for Sender {
         match reply.errcode {
             0 => Ok(Sent { missed: reply.log_refused(&call.context.group_key), ..Sent::default() }),
             code if TOKEN_INVALID.contains(&code) => {
-                *self.token.lock().unwrap_or_else(PoisonError::into_inner) = None;
+                *self.token.lock() = None;
                 Err(SendError::unavailable(reply.errmsg, FailureReason::Other))
             }
             code if WECOM_BUSY.contains(&code) => Err(answer.rate_limited(reply.errmsg)),
@@ -235,7 +235,7 @@ impl Sender {
     }
 
     async fn token(&self, call: &Call<'_>) -> Result<String, SendError> {
-        if let Some((token, since)) = &*self.token.lock().unwrap_or_else(PoisonError::into_inner)
+        if let Some((token, since)) = &*self.token.lock()
             && call.now < *since + TOKEN_LIFE
         {
             return Ok(token.clone());
@@ -269,7 +269,7 @@ impl Sender {
             ));
         }
         let fresh = (reply.access_token, call.now);
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(fresh.clone());
+        *self.token.lock() = Some(fresh.clone());
         Ok(fresh.0)
     }
 }

@@ -2,7 +2,7 @@
 //! requests. `render.rs` and `exact.rs` have the methods that render templates.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
@@ -272,8 +272,7 @@ impl<'a> Call<'a> {
         client.hash_account(&mut hasher);
         destination.hash(&mut hasher);
         let destination = hasher.finish();
-        *self.context.destination.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(destination);
+        *self.context.destination.lock() = Some(destination);
         let left = self.parts.waits.left(destination, Instant::now());
         left.map_or(Ok(()), |left| Err(SendError::Waiting(left)))
     }

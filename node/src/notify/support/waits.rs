@@ -1,9 +1,9 @@
 //! Waits that services have asked for after too many requests. All groups and receivers of a node share them, also over a reload.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// For services that name no time.
@@ -20,7 +20,7 @@ pub struct Waits(Mutex<HashMap<u64, Instant>>);
 impl Waits {
     /// Begins a wait, unless one is under way that ends later.
     pub(crate) fn begin(&self, destination: u64, asked: Duration, now: Instant) {
-        let mut ends = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ends = self.0.lock();
         ends.retain(|_, end| now < *end);
         if ends.len() < DESTINATIONS_MAX {
             let end = ends.entry(destination).or_insert(now);
@@ -29,7 +29,7 @@ impl Waits {
     }
 
     pub(crate) fn left(&self, destination: u64, now: Instant) -> Option<Duration> {
-        let ends = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let ends = self.0.lock();
         ends.get(&destination).filter(|end| now < **end).map(|end| *end - now)
     }
 }

@@ -1,6 +1,6 @@
 //! Warnings about a notification that was sent, but not as configured.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// Why a notification deserves a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -43,13 +43,13 @@ pub(crate) struct AttemptWarnings(Mutex<Vec<SendWarning>>);
 
 impl AttemptWarnings {
     pub(crate) fn add(&self, kind: WarningKind, text: String) {
-        let mut warnings = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = self.0.lock();
         if warnings.iter().all(|known| known.kind != kind) {
             warnings.push(SendWarning { kind, text });
         }
     }
 
     pub(crate) fn take(&self) -> Vec<SendWarning> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }

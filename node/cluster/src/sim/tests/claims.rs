@@ -1,14 +1,14 @@
 //! Claims made at the same time: one node sends.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::planted::{Fault, is_planted};
 use super::{Hub, Sim, each_seed, ip};
-use crate::base::lock::lock;
 use crate::base::record::kind;
 use crate::{Claim, ClaimRequest, Cluster, Draft, Durability, Release, Stamp};
 
@@ -31,7 +31,7 @@ async fn notify(node: usize, cluster: Arc<Cluster>, sent: Arc<Mutex<Vec<(usize, 
         };
         match cluster.claim(request).await {
             Claim::Granted(grant) if grant.begin() => {
-                lock(&sent).push((node, crate::base::mono::now()));
+                sent.lock().push((node, crate::base::mono::now()));
                 sleep(Duration::from_millis(300)).await;
                 let (rank, expires_at_ms, body) = (0, i64::MAX, Bytes::new());
                 let draft = Draft { kind: kind::LOG, key: key.clone(), rank, expires_at_ms, body };
@@ -60,7 +60,7 @@ async fn one_sends(sim: &Sim, seed: u64, pauses: &[u64]) {
     for notifier in notifiers {
         timeout(Duration::from_secs(60), notifier).await.unwrap().unwrap();
     }
-    let sent = lock(&sent);
+    let sent = sent.lock();
     assert_eq!(sent.len(), 1, "seed {seed}: {sent:?}");
 }
 
@@ -86,12 +86,12 @@ fn a_sender_that_dies_is_followed_by_one_other() {
                 tokio::spawn(notify(node, cluster, Arc::clone(&sent)))
             })
             .collect();
-        while lock(&sent).is_empty() {
+        while sent.lock().is_empty() {
             assert!(sim.begun.elapsed() < Duration::from_secs(600), "seed {seed}: nothing is sent");
             sleep(Duration::from_millis(1)).await;
         }
         sleep(Duration::from_millis(sim.random.below(290))).await;
-        let (first, at) = lock(&sent)[0];
+        let (first, at) = sent.lock()[0];
         // The notifier ends with its node.
         notifiers[first].abort();
         sim.kill(first, false);
@@ -99,7 +99,7 @@ fn a_sender_that_dies_is_followed_by_one_other() {
             let ended = timeout(Duration::from_secs(60), notifier).await.unwrap();
             assert!(node == first || ended.is_ok());
         }
-        let sent = lock(&sent);
+        let sent = sent.lock();
         assert_eq!(sent.len(), 2, "seed {seed}: {sent:?}");
         let after = sent[1].1 - at;
         assert!(after < Duration::from_secs(2), "seed {seed}: {after:?}");

@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Disk, Hub, address, ip};
-use crate::base::lock::lock;
 use crate::base::record::kind;
 use crate::{Cluster, Draft, Durability, OpaqueTable, Options, Table};
 use planted::{Fault, SimTable, is_planted};
@@ -246,7 +245,7 @@ impl Sim {
                 *cluster.ready().borrow(),
                 *cluster.caught_up().borrow(),
                 cluster.digests(),
-                lock(&cluster.core.members).peers,
+                cluster.core.members.lock().peers,
             )
         };
         self.up().into_iter().map(line).collect::<Vec<_>>().join("\n")

@@ -1,8 +1,9 @@
 //! The groups behind a lock, and those of them whose flushes are to begin.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_core::alert::Times;
 use tocsin_core::consumer::Membership;
 use tocsin_core::group::{
@@ -86,18 +87,18 @@ impl Dispatch {
     }
 
     pub(in crate::engine) fn read<R>(&self, read: impl FnOnce(&Groups) -> R) -> R {
-        read(&self.lock().groups)
+        read(&self.inner.lock().groups)
     }
 
     pub(in crate::engine) fn next_due(&self, now: Timestamp) -> Option<Timestamp> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         if inner.backlog.is_empty() { inner.groups.next_due() } else { Some(now) }
     }
 
     /// Moves the groups that are due into the backlog, and takes up to `max` from it. A group is
     /// not due again before [`Dispatch::finish`].
     pub(in crate::engine) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
-        let DispatchedGroups { groups, backlog } = &mut *self.lock();
+        let DispatchedGroups { groups, backlog } = &mut *self.inner.lock();
         for due in groups.take_due(now) {
             backlog.push(due.route, due);
         }
@@ -109,7 +110,7 @@ impl Dispatch {
     /// Ends a flush.
     pub(in crate::engine) fn finish(&self, group: GroupId, occasion: Occasion) {
         if occasion == Occasion::Tick {
-            self.lock().groups.finish(group);
+            self.inner.lock().groups.finish(group);
         }
     }
 
@@ -127,7 +128,7 @@ impl Dispatch {
             for tick in ledger.ticks() {
                 let intervals = &known.active.config.intervals;
                 let is_open = |route: &Route| out_of_hours(route, intervals, tick).is_none();
-                self.lock().groups.rearm(key, receiver, tick, known.now, is_open);
+                self.inner.lock().groups.rearm(key, receiver, tick, known.now, is_open);
             }
         }
         needs_correction
@@ -139,7 +140,7 @@ impl Dispatch {
         key: &str,
         known: &GroupingContext<'_>,
     ) -> Vec<Batch> {
-        let groups = &self.lock().groups;
+        let groups = &self.inner.lock().groups;
         let batch = |group: &Group| {
             let stored = last_tick(groups, group, known)?;
             let tick = group.last_tick().map_or(stored, |own| own.max(stored));
@@ -151,21 +152,21 @@ impl Dispatch {
 
     /// The members of a group; none if it is gone.
     pub(in crate::engine) fn members(&self, group: GroupId) -> Vec<Fingerprint> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.groups.get(group).map(|group| group.members().collect()).unwrap_or_default()
     }
 
     /// The members of the groups with this key and receiver.
     pub(in crate::engine) fn members_of(&self, key: &str, receiver: &str) -> Vec<Fingerprint> {
-        self.lock().groups.twins(key, receiver).flat_map(Group::members).collect()
+        self.inner.lock().groups.twins(key, receiver).flat_map(Group::members).collect()
     }
 
     pub(in crate::engine) fn ids_by_key(&self, key: &str) -> Vec<GroupId> {
-        self.lock().groups.with_key(key).map(|group| group.id).collect()
+        self.inner.lock().groups.with_key(key).map(|group| group.id).collect()
     }
 
     pub(in crate::engine) fn bring_forward(&self, now: Timestamp) {
-        self.lock().groups.bring_forward(now);
+        self.inner.lock().groups.bring_forward(now);
     }
 
     /// Notes which alerts a flush has seen, and why it left them out.
@@ -174,7 +175,7 @@ impl Dispatch {
         group: GroupId,
         seen: &[(Fingerprint, Option<Suppression>)],
     ) {
-        let groups = &mut self.lock().groups;
+        let groups = &mut self.inner.lock().groups;
         for (alert, suppression) in seen {
             if let Some(mark) = groups.mark_mut(group, *alert) {
                 mark.see(*suppression);
@@ -183,17 +184,17 @@ impl Dispatch {
     }
 
     pub(in crate::engine) fn set_activity(&self, group: GroupId, activity: Activity) {
-        self.lock().groups.set_activity(group, activity);
+        self.inner.lock().groups.set_activity(group, activity);
     }
 
     /// An alert of a quiet group is active from `at` on.
     pub(in crate::engine) fn wake(&self, group: GroupId, at: Timestamp) {
-        self.lock().groups.wake(group, at);
+        self.inner.lock().groups.wake(group, at);
     }
 
     /// Makes a group due then, unless its next flush is sooner.
     pub(in crate::engine) fn flush_by(&self, group: GroupId, at: Timestamp) {
-        self.lock().groups.flush_by(group, at);
+        self.inner.lock().groups.flush_by(group, at);
     }
 
     /// Makes a group due now, unless the group has an active alert and so keeps its pace.
@@ -203,7 +204,7 @@ impl Dispatch {
         key: &str,
         now: Timestamp,
     ) {
-        let groups = &mut self.lock().groups;
+        let groups = &mut self.inner.lock().groups;
         let group = groups.with_key(key).find(|group| group.route == route && !group.is_active());
 
         if let Some(id) = group.map(|group| group.id) {
@@ -218,7 +219,7 @@ impl Dispatch {
         known: &GroupingContext<'_>,
         max: usize,
     ) -> Vec<(GroupId, Fingerprint)> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let groups = &mut inner.groups;
         let mut quiet = Vec::new();
         known.tables.alerts.take_changed(max, |alert| {
@@ -251,7 +252,7 @@ impl Dispatch {
 
     /// Makes all groups for a configuration. All alerts are in their groups before the first timer starts.
     pub(in crate::engine) fn rebuild(&self, known: &GroupingContext<'_>, occasion: Occasion) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let mut groups = inner.groups.reloaded(Arc::clone(known.active.routes()));
         let needed = ledgers::needed_by_hash(known.tables, known.active);
         let mut notified = Vec::new();
@@ -276,7 +277,7 @@ impl Dispatch {
 
     /// Puts alerts into groups that their routes no longer lead to.
     pub(super) fn adopt(&self, moved: &[(Member, &EntryKey)], known: &GroupingContext<'_>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         for (member, key) in moved {
             adopt(&mut inner.groups, member, std::slice::from_ref(key), known);
         }
@@ -291,7 +292,7 @@ impl Dispatch {
         id: GroupId,
         members: &[(Fingerprint, Option<Timestamp>)],
     ) {
-        let groups = &mut self.lock().groups;
+        let groups = &mut self.inner.lock().groups;
         let Some(group) = groups.get(id) else { return };
 
         let mut removed = Vec::new();
@@ -304,10 +305,6 @@ impl Dispatch {
             removed.extend(alerts.ungroup(*alert, *ends_at).then_some(*alert));
         }
         groups.remove(id, &removed);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

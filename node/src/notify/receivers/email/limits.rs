@@ -1,9 +1,10 @@
 //! Learns how many connections a mail server takes at once, and queues the other mails.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ pub struct SmtpLimits(Mutex<HashMap<String, Weak<ConnectionLimit>>>);
 
 impl SmtpLimits {
     pub(super) fn of(&self, account: String) -> Arc<ConnectionLimit> {
-        let mut limits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limits = self.0.lock();
         if let Some(limit) = limits.get(&account).and_then(Weak::upgrade) {
             return limit;
         }
@@ -82,7 +83,9 @@ impl ConnectionLimit {
         context.set_queued_until(Instant::now());
 
         match permit {
-            Ok(Ok(permit)) => Ok(ConnectionPermit { permit, mails_before: self.state().mails }),
+            Ok(Ok(permit)) => {
+                Ok(ConnectionPermit { permit, mails_before: self.state.lock().mails })
+            }
             _ => Err(SendError::Waiting(Duration::from_secs(1))),
         }
     }
@@ -90,7 +93,7 @@ impl ConnectionLimit {
     /// Lowers the limit to the connections that are open besides the refused one, but not below
     /// one. Returns whether another connection can explain the refusal, so that queueing helps.
     pub(super) fn lower(&self, refused: ConnectionPermit<'_>) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.mails_at_change = state.mails;
         state.permits -= self.free.forget_permits(CONNECTIONS_MAX);
 
@@ -105,7 +108,7 @@ impl ConnectionLimit {
     }
 
     pub(super) fn note_accepted(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.mails += 1;
 
         let may_grow = state.mails - state.mails_at_change >= GROW_AFTER_MAILS;
@@ -114,10 +117,6 @@ impl ConnectionLimit {
             state.mails_at_change = state.mails;
             self.free.add_permits(1);
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, LimitState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

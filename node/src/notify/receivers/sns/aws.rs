@@ -6,13 +6,14 @@ mod sso;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use http::Method;
 use http::header::{AUTHORIZATION, HeaderName};
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use ring::{digest, hmac};
 use serde::Deserialize;
 use tocsin_service::clock::Clock;
@@ -151,7 +152,7 @@ impl Signer {
 
     async fn credentials(&self, region: &str) -> Result<Credentials, SendError> {
         let now = self.clock.now();
-        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let kept = self.kept.lock().clone();
         if let Some(kept) = kept
             && kept.expires_at.is_none_or(|at| now + RENEW_BEFORE < at)
         {
@@ -166,7 +167,7 @@ impl Signer {
         }
         // Files and variables may change, so only temporary credentials are kept.
         if found.expires_at.is_some() {
-            let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = self.kept.lock();
             *kept = Some(found.clone());
         }
         Ok(found)
