@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use tocsin_core::time::span;
-use tocsin_node::shapes::Pairs;
+use tocsin_node::shapes::ReportRow;
 
 use crate::amtool::cli::{AlertReportFlags, Output};
 use crate::amtool::context::Context;
@@ -15,21 +14,6 @@ use crate::amtool::table::{Style, Table};
 const PATH: &str = "/history/report";
 /// Rows of a table, unless `--limit` says otherwise.
 const SHOWN: usize = 20;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Row {
-    labels: Pairs,
-    alerts: u64,
-    fired: u64,
-    firing_seconds: u64,
-    notifications: u64,
-    taken: u64,
-    receivers: Vec<String>,
-    messages: u64,
-    median_acknowledge_seconds: Option<u64>,
-    median_resolve_seconds: Option<u64>,
-}
 
 /// Runs it.
 pub(in crate::amtool) async fn run(
@@ -63,7 +47,7 @@ pub(in crate::amtool) async fn run(
         seconds.map_or_else(|| "-".to_owned(), |seconds| span(Duration::from_secs(seconds)))
     };
 
-    for row in client.parse::<Vec<Row>>(PATH, &body)? {
+    for row in client.parse::<Vec<ReportRow>>(PATH, &body)? {
         let cells = [
             shown(&row.labels),
             row.alerts.to_string(),
