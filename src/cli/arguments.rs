@@ -40,7 +40,8 @@ fn add(word: OsString, depth: usize, expanded: &mut Vec<OsString>) -> Result<(),
         return Err(format!("@{path}: argument files include each other in a loop"));
     }
 
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    let text = std::fs::read(path).and_then(|bytes| tocsin_service::yaml::decode(&bytes));
+    let text = text.map_err(|error| format!("{path}: {error}"))?;
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         add(line.into(), depth + 1, expanded)?;
     }
