@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Lookup as _;
 use tocsin_core::time;
+use tocsin_service::sim::Random;
 
-use super::random::Random;
 use super::receiver::Heard;
 use super::world::{TestNode, World, hms, input};
 use crate::engine::{AlertQuery, ApiVersion};
@@ -151,18 +151,24 @@ async fn an_alert_that_ends_during_a_downtime_before_it_was_notified_is_notified
 /// Nodes die, return and reload in any order.
 #[tokio::test(start_paused = true)]
 async fn a_notified_end_stands_until_the_next_post() {
-    const SEED: u64 = 11;
-    let mut random = Random(SEED);
+    for seed in 8..14 {
+        check_ends(Random(seed)).await;
+    }
+}
+
+async fn check_ends(mut random: Random) {
     let world = World::new().await;
     let [one, two] = two(&world).await;
     let three = world.member("three", &[&one, &two]).await;
     let mut nodes = vec![one, two, three];
     let mut ended = BTreeSet::new();
+    let mut has_any_ended = false;
     for step in 0..24 {
+        let mut posted = None;
         let live: Vec<_> = nodes.iter().collect();
         match random.below(6) {
             0 if nodes.len() == 3 => {
-                nodes.remove(random.index(3)).kill().await;
+                nodes.remove(random.pick(3)).kill().await;
                 let live: Vec<_> = nodes.iter().collect();
                 world.until_members(&live, |node| node.view().live == 2).await;
             }
@@ -174,8 +180,9 @@ async fn a_notified_end_stands_until_the_next_post() {
             _ => {
                 let name = format!("Alert{}", random.below(5));
                 ended.remove(&name);
-                let node = &nodes[random.index(nodes.len())];
-                post(node, &[&name], 30 + random.below(90).unsigned_abs()).await;
+                posted = Some(name.clone());
+                let node = &nodes[random.pick(nodes.len())];
+                post(node, &[&name], 30 + random.below(90)).await;
             }
         }
         let live: Vec<_> = nodes.iter().collect();
@@ -184,11 +191,13 @@ async fn a_notified_end_stands_until_the_next_post() {
             let name = heard.body["commonLabels"]["alertname"].as_str().unwrap().to_owned();
             if heard.body["status"] == "resolved" {
                 ended.insert(name);
-            } else {
-                assert!(!ended.contains(&name), "{name} fires again at step {step}");
+                has_any_ended = true;
+            } else if ended.remove(&name) {
+                // The incident of a held alert closes just before that alert's new post pages.
+                assert_eq!(Some(name), posted, "an alert fires again at step {step}");
             }
         }
         world.until(&live, |node| shown(node).iter().all(|name| !ended.contains(name))).await;
     }
-    assert!(!ended.is_empty());
+    assert!(has_any_ended);
 }

@@ -9,8 +9,4 @@ impl Random {
         self.0 ^= self.0 << 17;
         i64::try_from(self.0 % u64::try_from(bound).unwrap()).unwrap()
     }
-
-    pub(super) fn index(&mut self, len: usize) -> usize {
-        usize::try_from(self.below(i64::try_from(len).unwrap())).unwrap()
-    }
 }
