@@ -109,7 +109,7 @@ pub struct Options {
     /// firing, HeartbeatLost is raised (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "alerts.heartbeat", value_name = "MATCHERS", value_parser = heartbeat, action = ArgAction::Append)]
     pub alerts_heartbeats: Vec<Matchers>,
-    /// How often to remove empty groups
+    /// How often to remove expired records, and to evict the oldest if memory is short
     #[arg(long = "dispatch.maintenance-interval", value_name = "TIME", default_value = "30s", value_parser = positive)]
     pub dispatch_maintenance_interval: Duration,
     /// How long to wait after startup before sending notifications

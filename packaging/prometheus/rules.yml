@@ -192,7 +192,9 @@ groups:
           severity: critical
         annotations:
           summary: All nodes fail the balancer's health check.
-          description: '{{ $labels.instance }} refuses alerts for {{ $labels.proxy }} with 503. New alerts notify nobody.'
+          description: >-
+            {{ $labels.instance }} has no healthy node in {{ $labels.proxy }}. New alerts notify
+            nobody unless a node still accepts them.
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancernoservers
       - alert: TocsinBalancerFailedReload
         expr: >-

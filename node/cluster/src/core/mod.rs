@@ -119,12 +119,9 @@ fn log_rank_change(before: &View, after: &View) {
                     && member.config.map(|config| config.hash) == after.leading_config
             };
             let others = after.members.iter().filter(same).count();
-            warn!(
-                others,
-                live,
-                "other nodes run a different configuration, so they send notifications first; copy \
-                 the same files to all nodes and reload"
-            );
+
+            // Every reload passes through this state. A lasting difference is a finding.
+            info!(others, live, "other nodes run a different configuration, so they send first");
         }
         Some(RankPenalty::Clock) => {
             warn!(
