@@ -1,4 +1,7 @@
 //! A post of alerts to every server at once, for nodes that do not share alerts. The best answer is passed on.
+//!
+//! Once a server has taken its copy, the other copies get one more second. A server that misses that
+//! second still gets its copies, but is not awaited until it has responded to something.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,11 @@
 //! A post of alerts that no server has taken waits until its deadline. Once a second, the post is
 //! offered to every server in service, whatever the server's health. No post waits for another.
+//!
+//! - A refusal by a server that is down does not end the wait. From other servers, any status but 502
+//!   and 503 does; after a rejection, the current round is completed.
+//! - The last round is at the deadline. No attempt starts once the sender has left, except for the
+//!   first round of a post that is under a second old.
+//! - A stop ends the wait. After an upgrade, the old process keeps its posts.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

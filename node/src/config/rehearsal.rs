@@ -1,4 +1,7 @@
 //! The rehearsal of a configuration that no node runs.
+//!
+//! A rehearsal fails only if the request would fail for every firing alert. A destination from a
+//! label passes, and so does a template error under a condition that real alerts can change.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! Decides which rules a TCP port needs. Without `--allow-from`, only a port that no rule of ufw
 //! or firewalld covers is opened.
+//!
+//! Loopback rules cover no port, and nor do denials without a port, such as fail2ban's bans. An
+//! allowance without a port, such as `allow in on wg0`, covers every port.
 
 mod rules;
 

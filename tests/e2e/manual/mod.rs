@@ -8,6 +8,8 @@ mod templates;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use crate::harness::node::{Node, QUIET};
 use crate::harness::tocsin::tocsin;
 
@@ -106,6 +108,24 @@ fn manual_has_every_path_of_the_api() {
             page("reference/api.md").contains(&format!("/api/v2/{path}`")),
             "docs/reference/api.md lacks {path}"
         );
+    }
+}
+
+#[test]
+fn every_operation_of_the_api_declares_its_logins_and_their_refusals() {
+    let document = include_str!("../../../node/src/api/openapi.json");
+    let document: Value = serde_json::from_str(document).expect("JSON");
+    let members = |object: &Value| object.as_object().expect("an object").clone();
+
+    for login in document["security"].as_array().expect("a list").iter().flat_map(members) {
+        assert!(document["components"]["securitySchemes"][&login.0].is_object(), "{login:?}");
+    }
+
+    for (path, item) in members(&document["paths"]) {
+        for (method, operation) in members(&item).iter().filter(|(_, one)| one.is_object()) {
+            let declares = |status| operation["responses"][status].is_object();
+            assert!(declares("401") && declares("403"), "{method} {path}");
+        }
     }
 }
 
@@ -266,9 +286,7 @@ fn target(from: &str, link: &str) -> String {
 
 /// Whether packages install the file: developers' pages and what is outside the manual are left out.
 fn is_installed(path: &str) -> bool {
-    let for_developers = path.starts_with("docs/dev/") && path != "docs/dev/delivery.md";
-
-    path.starts_with("docs/") && !for_developers
+    path.starts_with("docs/") && !path.starts_with("docs/dev/")
 }
 
 #[test]
@@ -284,7 +302,7 @@ fn links_lead_somewhere() {
             let exists = Path::new(env!("CARGO_MANIFEST_DIR")).join(&target).exists();
             assert!(exists, "{name} links to {link}, which is not there");
             let leaves = is_installed(name) && !is_installed(&target);
-            assert!(!leaves || name == "docs/SUMMARY.md", "{name} links to {link}: not installed");
+            assert!(!leaves, "{name} links to {link}: not installed");
             if let (Some(target), false) = (pages.get(&target), anchor.is_empty()) {
                 assert!(
                     anchors(target).contains(anchor),
@@ -295,7 +313,9 @@ fn links_lead_somewhere() {
     }
     let summary = &pages["docs/SUMMARY.md"];
     for (path, text) in pages.iter().filter(|(path, _)| !path.ends_with("SUMMARY.md")) {
-        let Some(page) = path.strip_prefix("docs/") else { continue };
+        let Some(page) = path.strip_prefix("docs/").filter(|_| is_installed(path)) else {
+            continue;
+        };
         let title = text.lines().next().and_then(|line| line.strip_prefix("# "));
         let entry = format!("[{}]({page})", title.expect("a title"));
         assert!(summary.contains(&entry), "SUMMARY.md does not have {entry}");
