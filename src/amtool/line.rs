@@ -152,6 +152,14 @@ fn with_opposites(command: Command) -> Command {
     command.args(opposites).mut_subcommands(with_opposites)
 }
 
+/// Whether `word` is a flag of the command, whose value is the next word.
+pub(super) fn takes_value(command: &Command, word: &str) -> bool {
+    command.get_arguments().filter(|flag| !is_switch(flag)).any(|flag| {
+        flag.get_long().is_some_and(|long| word == format!("--{long}"))
+            || flag.get_short().is_some_and(|short| word == format!("-{short}"))
+    })
+}
+
 fn is_switch(flag: &Arg) -> bool {
     matches!(flag.get_action(), ArgAction::SetTrue)
 }

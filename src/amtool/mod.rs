@@ -90,7 +90,10 @@ fn take_request(words: &mut Vec<String>) -> Option<String> {
     let first_command = words.iter().position(|word| root.find_subcommand(word).is_some());
 
     let is_request = |(at, word): (usize, &String)| match word.as_str() {
-        "help" => first_command.is_none_or(|command| at < command),
+        "help" => {
+            let is_value = words[..at].last().is_some_and(|flag| line::takes_value(&root, flag));
+            !is_value && first_command.is_none_or(|command| at < command)
+        }
         "-h" | "--help" | "--help-long" | "--help-man" | "--version" => true,
         other => {
             matches!(other.strip_prefix("--completion-script-"), Some("bash" | "zsh" | "fish"))
@@ -183,4 +186,20 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<ExitCode, Fa
     }?;
 
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_value_of_a_flag_asks_for_no_help() {
+        for (line, request) in [
+            ("--config.team-label help check-config", None),
+            ("-v help check-config", Some("help")),
+        ] {
+            let mut words = Vec::from_iter(line.split(' ').map(str::to_owned));
+            assert_eq!(take_request(&mut words).as_deref(), request, "{line}");
+        }
+    }
 }
