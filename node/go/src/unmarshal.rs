@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use serde::de::{DeserializeOwned, MapAccess, Visitor};
+use serde::de::{DeserializeOwned, Error, Expected, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// Reads a value, and ignores what follows it, as Go's `Decoder` does.
@@ -41,26 +41,60 @@ fn as_unicode(json: &[u8]) -> String {
 #[serde(transparent)]
 pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
+/// The error for a string in the place of another type. serde's own error would quote the string,
+/// which can be a whole post.
+pub fn misplaced_string<E: Error>(expected: &dyn Expected) -> E {
+    E::invalid_type(Unexpected::Other("string"), expected)
+}
+
+/// A boolean whose error is that of [`misplaced_string`].
+#[derive(Clone, Copy)]
+pub struct Flag(pub bool);
+
+impl<'de> Deserialize<'de> for Flag {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        json.deserialize_any(FlagVisitor)
+    }
+}
+
+struct FlagVisitor;
+
+impl Visitor<'_> for FlagVisitor {
+    type Value = Flag;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a boolean")
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Flag, E> {
+        Ok(Flag(value))
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Flag, E> {
+        Err(misplaced_string(&self))
+    }
+}
+
 /// Declares a struct that is read as Go reads one. Each field is `"member" => name: Type`, and a
 /// missing member leaves the type's default.
 #[macro_export]
 macro_rules! go_struct {
-    ($(#[$meta:meta])* $vis:vis struct $name:ident $(<$param:ident>)? {
+    ($(#[$meta:meta])* $vis:vis struct $name:ident $(<$($param:ident),+>)? {
         $($(#[$doc:meta])* $member:literal => $field:ident: $type:ty,)*
     }) => {
         $(#[$meta])*
-        $vis struct $name$(<$param>)? {
+        $vis struct $name$(<$($param),+>)? {
             $($(#[$doc])* $vis $field: $type,)*
         }
 
-        impl$(<$param>)? Default for $name$(<$param>)? {
+        impl$(<$($param),+>)? Default for $name$(<$($param),+>)? {
             fn default() -> Self {
                 Self { $($field: Default::default(),)* }
             }
         }
 
-        impl<'de $(, $param: serde::Deserialize<'de>)?> $crate::unmarshal::Object<'de>
-            for $name$(<$param>)?
+        impl<'de $($(, $param: serde::Deserialize<'de>)+)?> $crate::unmarshal::Object<'de>
+            for $name$(<$($param),+>)?
         {
             fn read_member<A>(&mut self, name: &str, map: &mut A) -> Result<(), A::Error>
             where
@@ -74,8 +108,8 @@ macro_rules! go_struct {
             }
         }
 
-        impl<'de $(, $param: serde::Deserialize<'de>)?> serde::Deserialize<'de>
-            for $name$(<$param>)?
+        impl<'de $($(, $param: serde::Deserialize<'de>)+)?> serde::Deserialize<'de>
+            for $name$(<$($param),+>)?
         {
             fn deserialize<D: serde::Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
                 $crate::unmarshal::object(json)
@@ -110,6 +144,10 @@ impl<'de, T: Object<'de>> Visitor<'de> for ObjectVisitor<T> {
 
     fn visit_unit<E>(self) -> Result<T, E> {
         Ok(T::default())
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<T, E> {
+        Err(misplaced_string(&self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<T, A::Error> {

@@ -5,13 +5,14 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{SeqAccess, Visitor};
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::MatchOp;
 use tocsin_core::silence::RawMatcher;
 use tocsin_go::go_struct;
+use tocsin_go::unmarshal::{Flag, misplaced_string};
 
 use super::error::ApiError;
 use super::times::{self, PostedTime};
@@ -30,16 +31,16 @@ go_struct! {
 }
 
 go_struct! {
-    /// A silence as a client has written it.
+    /// A silence as a client has written it. API v1 ignores the annotations, whatever their type.
     #[expect(missing_docs, reason = "openapi.json describes the members")]
-    pub struct PostedSilence<T> {
+    pub struct PostedSilence<T, Annotations> {
         "id" => id: String,
         "matchers" => matchers: Option<Bounded<PostedMatcher>>,
         "startsAt" => starts_at: Option<T>,
         "endsAt" => ends_at: Option<T>,
         "createdBy" => created_by: Option<String>,
         "comment" => comment: Option<String>,
-        "annotations" => annotations: Labels,
+        "annotations" => annotations: Option<Annotations>,
     }
 }
 
@@ -49,8 +50,8 @@ go_struct! {
     pub struct PostedMatcher {
         "name" => name: Option<String>,
         "value" => value: Option<String>,
-        "isRegex" => is_regex: Option<bool>,
-        "isEqual" => is_equal: Option<bool>,
+        "isRegex" => is_regex: Option<Flag>,
+        "isEqual" => is_equal: Option<Flag>,
     }
 }
 
@@ -83,11 +84,12 @@ impl PostedMatcher {
 
 impl From<PostedMatcher> for RawMatcher {
     fn from(posted: PostedMatcher) -> Self {
-        let is_equal = posted.is_equal.unwrap_or(true);
+        let is_equal = posted.is_equal.is_none_or(|Flag(is_equal)| is_equal);
+        let is_regex = posted.is_regex.is_some_and(|Flag(is_regex)| is_regex);
 
         Self {
             name: posted.name.unwrap_or_default().into(),
-            op: MatchOp::from_flags(is_equal, posted.is_regex.unwrap_or(false)),
+            op: MatchOp::from_flags(is_equal, is_regex),
             value: posted.value.unwrap_or_default().into(),
         }
     }
@@ -127,6 +129,10 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for BoundedVisitor<T> {
 
     fn visit_unit<E>(self) -> Result<Vec<T>, E> {
         Ok(Vec::new())
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Vec<T>, E> {
+        Err(misplaced_string(&self))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Vec<T>, A::Error> {

@@ -6,6 +6,9 @@ use tocsin_core::time::{self, Offset, OffsetTime};
 use tocsin_go::quote::quoted;
 use tocsin_go::unmarshal::Text;
 
+/// The characters of an invalid time that its error quotes.
+const QUOTED_MAX: usize = 64;
+
 /// A time in any of upstream's layouts. The empty text is 1970.
 pub(super) type TimeV2 = PostedTime<false>;
 /// A time in RFC 3339.
@@ -21,7 +24,7 @@ impl<'de, const IS_STRICT: bool> Deserialize<'de> for PostedTime<IS_STRICT> {
         let time = if IS_STRICT { time::parse_rfc3339(&text) } else { time::parse_api_time(&text) };
 
         time.map(Self).map_err(|_| {
-            let text = quoted(&text);
+            let text = quoted(&String::from_iter(text.chars().take(QUOTED_MAX)));
             de::Error::custom(format!("{text} is not a time such as 2027-01-05T10:00:00Z"))
         })
     }

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::Incoming;
 use jiff::Timestamp;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::{
@@ -319,7 +319,7 @@ fn refusal(error: SilenceError) -> ApiError {
 }
 
 pub(super) fn read_silence(body: &[u8]) -> Result<SilenceInput, ApiError> {
-    let posted: PostedSilence<TimeV1> = read(body)?;
+    let posted: PostedSilence<TimeV1, IgnoredAny> = read(body)?;
     let matchers = posted.matchers.into_iter().flat_map(|Bounded(matchers)| matchers);
 
     Ok(SilenceInput {

@@ -2,6 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use tocsin_core::alert::AlertInput;
+use tocsin_core::label::Labels;
 use tocsin_core::silence::SilenceInput;
 use tocsin_go::quote::quoted;
 use tocsin_go::unmarshal;
@@ -42,7 +43,7 @@ pub(super) fn read_alerts(body: &[u8]) -> Result<Vec<AlertInput>, ApiError> {
 /// # Errors
 /// The first mistake, in upstream's order.
 pub(super) fn read_silence(body: &[u8]) -> Result<SilenceInput, ApiError> {
-    let posted: PostedSilence<TimeV2> = read("silence", body)?;
+    let posted: PostedSilence<TimeV2, Labels> = read("silence", body)?;
     let missing = ApiError::required;
 
     let comment = posted.comment.ok_or_else(|| missing("comment"))?;
@@ -66,7 +67,7 @@ pub(super) fn read_silence(body: &[u8]) -> Result<SilenceInput, ApiError> {
         ends_at: times::parts(posted.ends_at).0,
         created_by: created_by.into(),
         comment: comment.into(),
-        annotations: posted.annotations,
+        annotations: posted.annotations.unwrap_or_default(),
         ..SilenceInput::default()
     })
 }
@@ -118,11 +119,32 @@ mod tests {
             ),
             (
                 r#"[{"labels":{"a":"b"},"annotations":[1]}]"#,
-                "invalid type: sequence, expected an object of strings at line 1 column 35",
+                "invalid type: sequence, expected an object of strings at line 1 column 36",
             ),
         ] {
             check_alerts(text, Err((400, &parsing(because))));
         }
+    }
+
+    #[test]
+    fn an_error_does_not_repeat_a_long_string() {
+        let long = format!("\"{}\"", "x".repeat(10_000));
+        let alerts = ["@", "[@]", r#"[{"labels":@}]"#, r#"[{"endsAt":@}]"#];
+        let alerts = alerts.map(|json| read_alerts(json.replace('@', &long).as_bytes()).map(drop));
+        let silences = [r#"{"matchers":@}"#, r#"{"matchers":[{"isRegex":@}]}"#];
+        let silences =
+            silences.map(|json| read_silence(json.replace('@', &long).as_bytes()).map(drop));
+
+        for result in alerts.into_iter().chain(silences) {
+            let error = format!("{:?}", result.unwrap_err());
+            assert!(error.len() < 300 && error.contains("at line 1"), "{error}");
+        }
+    }
+
+    #[test]
+    fn api_v1_ignores_the_annotations_of_a_silence() {
+        let silence = crate::api::v1::read_silence(br#"{"annotations":[],"comment":"c"}"#);
+        assert_eq!(&*silence.unwrap().comment, "c");
     }
 
     /// 32 MiB of them took 1.2 GB.

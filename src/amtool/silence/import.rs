@@ -5,7 +5,9 @@ use std::path::Path;
 
 use futures_util::{StreamExt as _, stream};
 use serde::de::IgnoredAny;
-use tocsin_node::shapes::{Moment, SilencePost, Stored, Terms, WireMatcher, pairs};
+use tocsin_core::label::Labels;
+use tocsin_core::silence::RawMatcher;
+use tocsin_node::shapes::{Moment, SilencePost, Stored, Terms, pairs};
 use tocsin_node::{exported_silences, posted};
 use tocsin_service::yaml;
 
@@ -68,7 +70,7 @@ fn read(file: Option<&Path>) -> Result<String, Failure> {
 
 /// The ID and the terms of one silence of the file.
 fn read_silence(text: &str) -> Result<(String, Terms), String> {
-    let silence: posted::PostedSilence<Moment> =
+    let silence: posted::PostedSilence<Moment, Labels> =
         serde_json::from_str(text).map_err(|error| error.to_string())?;
     let missing = |name| format!("missing field `{name}`");
 
@@ -76,19 +78,13 @@ fn read_silence(text: &str) -> Result<(String, Terms), String> {
     if let Some(name) = matchers.iter().find_map(posted::PostedMatcher::missing) {
         return Err(missing(name));
     }
-    let matcher = |one: posted::PostedMatcher| WireMatcher {
-        is_equal: one.is_equal.unwrap_or(true),
-        is_regex: one.is_regex.unwrap_or_default(),
-        name: one.name.unwrap_or_default(),
-        value: one.value.unwrap_or_default(),
-    };
 
     let terms = Terms {
-        annotations: pairs(&silence.annotations),
+        annotations: pairs(&silence.annotations.unwrap_or_default()),
         comment: silence.comment.ok_or_else(|| missing("comment"))?,
         created_by: silence.created_by.ok_or_else(|| missing("createdBy"))?,
         ends_at: silence.ends_at.ok_or_else(|| missing("endsAt"))?,
-        matchers: matchers.into_iter().map(matcher).collect(),
+        matchers: matchers.into_iter().map(|one| RawMatcher::from(one).into()).collect(),
         starts_at: silence.starts_at.ok_or_else(|| missing("startsAt"))?,
     };
     Ok((silence.id, terms))

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use serde::de::{MapAccess, Visitor};
+use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use tocsin_go::unmarshal::Text;
+use tocsin_go::unmarshal::{Text, misplaced_string};
 
 use super::Labels;
 
@@ -13,7 +13,7 @@ const PAIRS_MAX_BYTES: usize = 2 << 20;
 
 impl<'de> Deserialize<'de> for Labels {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        json.deserialize_map(LabelsVisitor)
+        json.deserialize_any(LabelsVisitor)
     }
 }
 
@@ -24,6 +24,10 @@ impl<'de> Visitor<'de> for LabelsVisitor {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object of strings")
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Labels, E> {
+        Err(misplaced_string(&self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Labels, A::Error> {

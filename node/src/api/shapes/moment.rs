@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tocsin_core::time::{OffsetTime, rfc3339_millis};
+use tocsin_core::time::{OffsetTime, parse_rfc3339, rfc3339_millis};
 use tocsin_template::{Time, parse_time};
 
 /// Go's `time.RFC3339`; a fraction may stand behind the seconds.
@@ -51,7 +51,10 @@ impl<'de> Deserialize<'de> for Moment {
         let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
         Self::parse(&text).or_else(|error| {
             let time = SCRIPT_LAYOUTS.iter().find_map(|layout| parse_time(layout, &text).ok());
-            time.map(Self).ok_or_else(|| serde::de::Error::custom(error))
+
+            // A time on the last day of 9999 becomes the latest time that can be represented.
+            let clamped = || Some(parse_rfc3339(&text).ok()??.at.into());
+            time.map(Self).or_else(clamped).ok_or_else(|| serde::de::Error::custom(error))
         })
     }
 }
@@ -93,6 +96,12 @@ mod tests {
         let expected =
             r#"parsing time "bad" as "2006-01-02T15:04:05Z07:00": cannot parse "bad" as "2006""#;
         assert_eq!(Moment::parse("bad"), Err(expected.to_owned()));
+    }
+
+    #[test]
+    fn an_alert_may_last_until_the_end_of_9999() {
+        let moment: Moment = serde_json::from_str(r#""9999-12-31T23:59:59.000Z""#).unwrap();
+        assert_eq!(moment.at(), Timestamp::MAX);
     }
 
     #[test]

@@ -95,6 +95,13 @@ impl fmt::Display for WireMatcher {
     }
 }
 
+impl From<RawMatcher> for WireMatcher {
+    fn from(RawMatcher { name, op, value }: RawMatcher) -> Self {
+        let (is_equal, is_regex) = (op.is_equal(), op.is_regex());
+        Self { is_equal, is_regex, name: name.into(), value: value.into() }
+    }
+}
+
 impl From<&Matcher> for WireMatcher {
     fn from(matcher: &Matcher) -> Self {
         Self {
