@@ -93,8 +93,12 @@ class Tester {
   }
 }
 
+/** Waits for the end of an action. A live update can show its result before the next page loads. */
+export const settled = (page) => page.locator('.shield').first().waitFor({ state: 'detached' });
+
 /** axe-core's violations of WCAG 2.2 AA on the page as it stands, as readable lines. */
 export async function violations(page) {
+  await settled(page);
   if (!(await page.evaluate(() => 'axe' in globalThis))) {
     const { readFileSync } = await import('node:fs');
     // Not as a script element: the page's policy forbids that, and rightly.

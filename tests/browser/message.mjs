@@ -1,6 +1,6 @@
 // The link in a message: fetching it changes nothing, and a click takes the alerts that the message was about. On a phone, with and without
 // JavaScript. With `into`, pictures of what people see go there.
-import { assert, eventually, given, test, violations } from './driver.mjs';
+import { assert, eventually, given, settled, test, violations } from './driver.mjs';
 
 const { base, nodes, links, user, into } = given;
 const headers = user && { authorization: `Basic ${Buffer.from(`${user}:secret`).toString('base64')}` };
@@ -42,6 +42,7 @@ await test(async (t) => {
     if (user) assert.equal(await phone.locator('[name=creator]').count(), 0, 'the login says who it is');
     else await phone.locator('[name=creator]').fill('nina');
     await button.click();
+    await settled(phone);
     await phone.locator(`h1:has-text("Acknowledged by ${user ?? 'nina'}")`).waitFor();
     assert.match(await phone.locator('main').innerText(), new RegExp(`acknowledged\\s+by\\s+${user ?? 'nina'}`));
     assert.ok(!(await phone.locator('main').innerText()).includes('Notifies'));
@@ -53,6 +54,7 @@ await test(async (t) => {
     }
     await phone.locator('button:has-text("Withdraw")').first().click();
     if (!script && !user) await phone.locator('.confirm button.danger').click();
+    await settled(phone);
     await button.waitFor();
     assert.equal(await of(), count - 1);
     if (script && !user) await eventually('the browser knows the name now', async () => (await phone.locator('[name=creator]').inputValue()) === 'nina');
