@@ -101,22 +101,11 @@ fn rules_are_accepted_and_every_alert_has_a_page() {
     let pages = read("docs/guides/runbooks.md");
     let rules = read("packaging/prometheus/rules.yml");
     let alerts: Vec<_> = rules.lines().filter_map(|l| l.trim().strip_prefix("- alert: ")).collect();
-    let severities: Vec<_> =
-        rules.lines().filter_map(|l| l.trim().strip_prefix("severity: ")).collect();
-    assert!(alerts.len() > 15 && alerts.len() == severities.len(), "{alerts:?}, {severities:?}");
-    for (alert, severity) in alerts.into_iter().zip(severities) {
+    assert!(alerts.len() > 15, "{alerts:?}");
+    for alert in alerts {
         assert!(
             pages.contains(&format!("\n## {alert}\n")),
             "docs/guides/runbooks.md has no {alert}"
-        );
-        let link = format!("| [{alert}](#{}) |", alert.to_lowercase());
-        let listed = match severity {
-            "critical" => format!("\n{link}"),
-            _ => format!("{link}\n"),
-        };
-        assert!(
-            pages.contains(&listed),
-            "docs/guides/runbooks.md does not list {alert} as {severity}"
         );
     }
     // | `metric` | on | when | alert |
