@@ -50,7 +50,8 @@ fn no_server(backend: &str) -> Finding {
         Code::NoServer,
         backend,
         &format!("The backend {backend} has no server in rotation."),
-        "All its servers are down, drained or in maintenance. Alerts are refused with 503.",
+        "All its servers are down, drained or in maintenance. Posts of alerts are still offered \
+         to the servers that are down. Other requests get 503.",
         "Repair a server, or set one to ready.",
     )
 }
