@@ -7,7 +7,7 @@ use tocsin_cluster::{Table, Writer, backup};
 use tocsin_core::time;
 
 use super::Shared;
-use crate::engine::tables::evictions::Evictable;
+use crate::engine::tables::evictions::{Evictable, written_at};
 use crate::engine::tables::horizons::{Horizon, HorizonTable};
 
 /// Sources resend their alerts within this time after a migration.
@@ -41,14 +41,28 @@ impl Shared {
 
         // A peer without Alertmanager's files may have started first.
         let is_new = first_start.is_none_or(|at| self.clock.now() < time::add(at, MIGRATION_WAIT));
-        let has_imports = || has_imports(&*self.tables.log) || has_imports(&*self.tables.silences);
         if is_new
             && horizons.get(Horizon::Migration).is_none()
-            && has_imports()
+            && self.has_imports_before_start()
             && !self.has_alerts_before_start()
         {
             self.set_to_start(Horizon::Migration);
         }
+    }
+
+    /// Whether the cluster has records of Alertmanager. A node also imports its own files when it
+    /// restarts, but their records are from after the cluster's first start.
+    fn has_imports_before_start(&self) -> bool {
+        let start = self.tables.horizons.get(Horizon::Start);
+        let tables: [&dyn Table; 2] = [&*self.tables.log, &*self.tables.silences];
+
+        let mut is_found = false;
+        for table in tables {
+            table.walk(&mut |_, stamp, _| {
+                is_found |= stamp.is_imported() && Some(written_at(stamp)) < start;
+            });
+        }
+        is_found
     }
 
     /// Whether the cluster has run a release without horizons, whose migration is long over.
@@ -98,10 +112,4 @@ impl Shared {
 
         self.cluster.put(|writer| HorizonTable::set(writer, horizon, at));
     }
-}
-
-fn has_imports(table: &dyn Table) -> bool {
-    let mut has_imports = false;
-    table.walk(&mut |_, stamp, _| has_imports |= stamp.is_imported());
-    has_imports
 }

@@ -184,3 +184,28 @@ async fn an_imported_incident_stays_open_until_its_alerts_are_resent_or_the_wait
         assert!(matches!(&heard[..], [one] if one.ends_with(expected)), "{heard:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_soon_after_the_first_start_is_no_migration() {
+    let world = World::new().await;
+    world.configure(CONFIG);
+    let node = world.node_on_disk("one").await;
+    post_from(&node, Sender::Evaluator, "Down", 0, Some(HOUR)).await;
+    world.run_by_seconds(&[&node], 40).await;
+
+    // The node's file `nflog` then has an entry under a new key, which the next start imports.
+    world.configure(&CONFIG.replace("[url: URL/a]", "[url: URL/b, url: URL/a]"));
+    node.handle.reload().await.unwrap();
+    world.run_by_seconds(&[&node], 10).await;
+    post_from(&node, Sender::Evaluator, "Earlier", 50, Some(HOUR)).await;
+    world.run_by_seconds(&[&node], 10).await;
+    node.stop().await;
+    world.heard();
+
+    let node = world.node_on_disk("one").await;
+    world.run_by_seconds(&[&node], 30).await;
+
+    let mut heard = world.heard();
+    heard.sort();
+    assert_eq!(heard, ["80 /a: firing Earlier", "80 /b: firing Earlier"]);
+}
