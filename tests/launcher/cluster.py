@@ -151,9 +151,10 @@ class Cluster:
 
     def is_in_sync(self) -> bool:
         """Whether all Tocsin nodes are live and hold the same records."""
-        texts = [node.get("/api/v2/status/ha") for node in self.nodes]
-        are_live = all(f'"live":{len(self.nodes)},' in text for text in texts)
-        return are_live and len({text.split('"digests":')[1] for text in texts}) == 1
+        views = [json.loads(node.get("/api/v2/status/ha")) for node in self.nodes]
+
+        return all(view["live"] == len(self.nodes) and view["digests"] == views[0]["digests"]
+                   for view in views)
 
     def wait_in_sync(self, seconds: float = 30) -> None:
         wait_for("all nodes are live and hold the same records", seconds, self.is_in_sync)
