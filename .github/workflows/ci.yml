@@ -20,7 +20,7 @@ jobs:
     # Tests compare Tocsin with the Alertmanager and HAProxy of Debian 12. Rust is pinned because
     # warnings are errors.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests attach strace, change the root directory and connect to ::1.
       options: >-
         --init --cap-add=SYS_PTRACE --cap-add=SYS_CHROOT
@@ -30,6 +30,12 @@ jobs:
       TOCSIN_REQUIRE_ALL_TESTS: 1
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: tests/browser/package.json
       - run: rustup component add clippy rustfmt
       - id: rust
         run: echo "version=$(rustc --version | cut -d' ' -f2)" >>"$GITHUB_OUTPUT"

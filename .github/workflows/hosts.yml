@@ -11,7 +11,7 @@ jobs:
   previous:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,7 +37,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The hosts are overlays in /tmp, which therefore cannot be an overlay itself.
       options: --init --privileged --volume /tmp
     steps:

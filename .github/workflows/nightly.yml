@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # tests/faults creates network namespaces and mounts file systems.
       options: --init --privileged
     steps:
@@ -32,7 +32,7 @@ jobs:
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$PWD"

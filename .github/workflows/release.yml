@@ -16,7 +16,7 @@ jobs:
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    container: rust:1.94.0-bookworm
+    container: rust:1.100.1-bookworm
     steps:
       - if: vars.TOCSIN_MAINTAINER == ''
         run: |

@@ -1,9 +1,5 @@
 //! End-to-end tests: real processes of the built binary, real sockets, Debian's Prometheus and a real SMTP server.
-#![expect(
-    clippy::panic,
-    clippy::print_stdout,
-    reason = "tests fail by panicking and say what they changed"
-)]
+#![expect(clippy::print_stdout, reason = "tests say what they changed")]
 
 mod amtool;
 mod cluster;

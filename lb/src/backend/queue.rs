@@ -99,7 +99,7 @@ mod tests {
 
     /// Takes one of `free`.
     fn take(free: &AtomicU32) -> Option<()> {
-        free.fetch_update(Relaxed, Relaxed, |n| n.checked_sub(1)).ok().map(drop)
+        free.try_update(Relaxed, Relaxed, |n| n.checked_sub(1)).ok().map(drop)
     }
 
     #[test]

@@ -35,7 +35,7 @@ const JOBS: [(u64, Job); 10] = [
 pub(super) async fn tick(lb: Arc<Balancer>) {
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    for count in 1u64.. {
+    for count in 1..=u64::MAX {
         ticks.tick().await;
         let now_ms = lb.clock.now_ms();
         for (_, job) in JOBS.iter().filter(|(every, _)| count.is_multiple_of(*every)) {

@@ -90,7 +90,7 @@ impl Drop for Place {
 
 /// Adds one unless that would be more than `most`.
 fn raise(count: &AtomicU32, most: u32) -> bool {
-    count.fetch_update(Relaxed, Relaxed, |n| (n < most).then_some(n + 1)).is_ok()
+    count.try_update(Relaxed, Relaxed, |n| (n < most).then_some(n + 1)).is_ok()
 }
 
 #[cfg(test)]

@@ -569,11 +569,9 @@ pub(crate) fn root(digests: &[u64]) -> u64 {
     if digests.iter().all(|digest| *digest == 0) {
         return 0;
     }
-    let mut bytes = vec![0; size_of_val(digests)];
-    for (to, digest) in bytes.chunks_exact_mut(size_of::<u64>()).zip(digests) {
-        to.copy_from_slice(&digest.to_le_bytes());
-    }
-    xxh3_64(&bytes)
+
+    let bytes = Vec::from_iter(digests.iter().map(|digest| digest.to_le_bytes()));
+    xxh3_64(bytes.as_flattened())
 }
 
 /// A table for kinds that this version does not know, and for tests.

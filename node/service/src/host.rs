@@ -79,10 +79,8 @@ pub fn random_id() -> [u8; 16] {
 
 /// Whether this thread runs a simulation, whose work must stay on the thread.
 fn is_simulated() -> bool {
-    #[cfg(feature = "sim")]
-    if crate::sim::uptime().is_some() {
-        return true;
+    cfg_select! {
+        feature = "sim" => crate::sim::uptime().is_some(),
+        _ => false,
     }
-
-    false
 }

@@ -72,7 +72,7 @@ impl Gauge {
     pub fn add(&self, amount: f64) {
         let add = |bits| Some((f64::from_bits(bits) + amount).to_bits());
         // The closure never refuses, so the update cannot fail.
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// The value.

@@ -473,6 +473,7 @@ impl Notifier {
     /// As [`Notifier::send`], on an event loop.
     /// # Errors
     /// Returns the batch, unsent, if its templates take too long.
+    #[expect(clippy::result_large_err, reason = "the caller gets its own batch back")]
     pub(crate) async fn send_if_cheap(
         &self,
         context: &Context,

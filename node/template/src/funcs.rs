@@ -338,15 +338,16 @@ fn base64_decode(text: &str) -> CallResult {
 }
 
 fn dict(args: &[Value]) -> CallResult {
-    if !args.len().is_multiple_of(2) {
+    let (pairs, []) = args.as_chunks() else {
         return Err("dict requires an even number of arguments".to_owned());
-    }
+    };
+
     let mut entries = BTreeMap::new();
-    for pair in args.chunks_exact(2) {
-        let Value::Text(key) = &pair[0] else {
+    for [key, value] in pairs {
+        let Value::Text(key) = key else {
             return Err("dict keys must be strings".to_owned());
         };
-        entries.insert(Arc::clone(key), pair[1].clone());
+        entries.insert(Arc::clone(key), value.clone());
     }
     Value::map(entries)
 }

@@ -613,10 +613,8 @@ fn take_out(value: &mut Value, asked: &Ask, seen: &mut BTreeSet<Difference>) {
             {
                 seen.insert(Difference::NewFields);
             }
-            for name in ["updatedAt"] {
-                if fields.remove(name).is_some() {
-                    seen.insert(Difference::OwnMoments);
-                }
+            if fields.remove("updatedAt").is_some() {
+                seen.insert(Difference::OwnMoments);
             }
             // A silence that starts now starts at two moments; one that was ended as well.
             if fields.contains_key("createdBy") {

@@ -1,12 +1,7 @@
 //! Servers and processes for the tests of all crates: HTTP, mail, Debian's Alertmanager. It knows no crate of ours.
 //! A wait is always for a condition, with a limit that only a failing test reaches.
 
-#![expect(
-    clippy::panic,
-    clippy::print_stderr,
-    clippy::unwrap_used,
-    reason = "tests fail by panicking and say what their processes printed"
-)]
+#![expect(clippy::print_stderr, reason = "tests say what their processes printed")]
 
 mod certificate;
 mod http;

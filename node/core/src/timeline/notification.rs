@@ -123,7 +123,6 @@ impl Event {
 
 impl Timeline {
     /// The messages with their times, oldest first.
-    #[must_use]
     pub fn notifications(&self) -> impl DoubleEndedIterator<Item = (Timestamp, &Notification)> {
         self.events.iter().filter_map(|event| Some((event.at, event.notification()?)))
     }

@@ -205,7 +205,7 @@ fn locate(text: &str) -> Option<Located> {
                 }
             }
             Event::Scalar(value, ..) => {
-                leaf(start..start + scalar_bytes(&text[start..end]), Shape::Scalar(value.into()))
+                leaf(start..start + text[start..end].trim_end().len(), Shape::Scalar(value.into()))
             }
             Event::Alias(_) => leaf(start..end, Shape::Alias),
             _ => continue,
@@ -217,19 +217,4 @@ fn locate(text: &str) -> Option<Located> {
         }
     }
     None
-}
-
-/// The length of a scalar whose span may include the blanks and the comment after it.
-fn scalar_bytes(span: &str) -> usize {
-    let mut bytes = span.bytes().enumerate().peekable();
-    if let Some((_, quote @ (b'"' | b'\''))) = bytes.next() {
-        while let Some((at, byte)) = bytes.next() {
-            if byte == b'\\' && quote == b'"' {
-                bytes.next();
-            } else if byte == quote && bytes.next_if(|(_, next)| *next == quote).is_none() {
-                return at + 1;
-            }
-        }
-    }
-    span.trim_end().len()
 }

@@ -423,6 +423,7 @@ fn gone(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
 }
 
 /// Reads the body of a form.
+#[expect(clippy::result_large_err, reason = "the caller returns the response as it is")]
 pub(super) async fn form(
     app: &App,
     request: &HttpRequest<'_>,

@@ -58,7 +58,8 @@ pub struct LimitStatus {
 impl LimitStatus {
     /// The consumer that holds most, unless all consumers are small or past groups hold more.
     pub(crate) fn responsible(&self) -> Option<&str> {
-        Some(&*self.usage.large.first()?.0).filter(|_| !self.is_held_by_past_groups())
+        let (largest, _) = self.usage.large.first()?;
+        (!self.is_held_by_past_groups()).then_some(largest)
     }
 
     /// Whether the records of past groups hold a tenth of the limit, and more than any consumer.

@@ -172,7 +172,7 @@ impl AlertSlots {
         content: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
     ) -> bool {
         let AlertParts { labels, annotations, generator_url, times } = content;
-        let url = Some(("", generator_url)).filter(|_| !generator_url.is_empty());
+        let url = (!generator_url.is_empty()).then_some(("", generator_url));
         let rest = url.into_iter().chain(annotations);
         let known = self.find(alert);
         let place = known.unwrap_or_else(|| {

@@ -73,7 +73,7 @@ impl<'a> Hint<'a> {
 
     /// `None` if an alert has matched.
     pub(super) fn text(&self, names: &Completions) -> Option<String> {
-        let matcher = Some(self.matcher).filter(|_| !self.has_matched)?;
+        let matcher = (!self.has_matched).then_some(self.matcher)?;
         let value = matcher.value();
 
         if matcher.op() == MatchOp::Equal
