@@ -33,6 +33,7 @@ fn unpack(pod: &Node) {
         ln "$1" package/usr/bin/tocsin
         "$2/packaging/container/layout" package .
         for library in $(ldd "$1" | grep -o '/[^ ]*'); do install -D "$library" ".$library"; done
+        cp /etc/ld.so.cache etc/
         echo 'hosts: files' >etc/nsswitch.conf"#;
     let mut shell = Command::new("sh");
     shell.args(["-ec", SCRIPT, "sh", env!("CARGO_BIN_EXE_tocsin"), env!("CARGO_MANIFEST_DIR")]);
