@@ -185,7 +185,7 @@ pub fn parse_ours(text: &str, file: &str) -> Result<Document, Mistakes> {
 
 /// Parses text that may come from alerts. libyaml never sees the text, and repairs are limited.
 /// # Errors
-/// On invalid YAML, and on a long text with many tabs in place of spaces.
+/// On invalid YAML, and on a long text that needs many repairs.
 pub fn parse_untrusted(text: &str) -> Result<Document, Mistakes> {
     /// Takes some hundredths of a second.
     const REPAIRS_MAX_BYTES: usize = 1 << 20;
@@ -774,8 +774,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_from_outside_is_not_read_again_for_each_of_many_tabs() {
-        let lines = |count| (0..count).map(|at| format!("a{at}:\tb\n")).collect::<String>();
+    fn a_text_from_outside_is_not_read_again_for_each_of_many_repairs() {
+        let lines = |count| (0..count).map(|at| format!("a{at}: 'b'#c\n")).collect::<String>();
         assert!(parse(&lines(500), "").is_ok());
         assert!(parse_untrusted(&lines(100)).is_ok());
         assert!(parse_untrusted(&lines(500)).is_err());
@@ -808,8 +808,8 @@ mod tests {
         let Kind::List(items) = entries[0].value.kind() else { panic!("no list") };
         let Kind::Map(inner) = items[0].kind() else { panic!("no map") };
         assert_eq!(inner[0].place, Place { line: 2, column: 5 });
-        // A block begins with its first line.
-        assert_eq!(inner[1].value.place(), Place { line: 4, column: 7 });
+        // A block begins with its indicator, as in libyaml.
+        assert_eq!(inner[1].value.place(), Place { line: 3, column: 8 });
     }
 
     proptest! {
