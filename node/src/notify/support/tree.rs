@@ -42,7 +42,13 @@ fn json_or_text(text: String) -> Value {
 
 /// The YAML value of a rendered text; a text that is no YAML stays a text.
 fn reread(text: String) -> Result<Value, SendError> {
-    let Ok(document) = yaml::parse_untrusted(&text) else { return Ok(Value::String(text)) };
+    let Ok(document) = yaml::parse_untrusted(&text) else {
+        // YAML forbids these characters, which `toJson` copies from an alert without an escape.
+        let is_forbidden = |letter| matches!(letter, '\x7f'..='\u{9f}' | '\u{fffe}' | '\u{ffff}');
+
+        return Ok(if text.contains(is_forbidden) { json_or_text(text) } else { text.into() });
+    };
+
     let tree = document.root().map_or(Tree::Null, Tree::of);
     if let Tree::Text(_) = tree {
         // Only a JSON string, as `toJson` writes it, is decoded: YAML would drop comments and join lines of other texts.
@@ -121,6 +127,16 @@ mod tests {
         check("\"one\" and \"two\"", json!("\"one\" and \"two\""));
         check("\"two\nlines\"", json!("\"two\nlines\""));
         check("'", json!("'"));
+    }
+
+    #[test]
+    fn json_keeps_its_shape_with_characters_that_yaml_forbids() {
+        for text in ["\x7f", "â\u{80}\u{9d}", "\u{ffff}"] {
+            let annotations = json!({"summary": text});
+
+            check(&annotations.to_string(), annotations);
+            check(text, json!(text));
+        }
     }
 
     #[test]
