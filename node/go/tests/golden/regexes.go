@@ -1,6 +1,6 @@
 //go:build ignore
 
-// Writes regexes.txt, the verdicts of Go's regexp package: `go run regexes.go > regexes.txt` (Go 1.26).
+// Writes regexes.txt, the verdicts of Go's regexp package: `go run regexes.go > regexes.txt` (Go 1.27).
 // Only for making the file anew; the tests read the file.
 package main
 
