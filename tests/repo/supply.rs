@@ -81,32 +81,28 @@ fn supply_chain_is_the_registry_and_locked() {
 }
 
 /// Libraries that are there in two versions, with what keeps the old one. A new pair needs a line here.
-const TWICE: [&str; 25] = [
-    "base64",           // rsasl through rskafka, sfv through pingora-core
-    "block-buffer",     // rsasl through rskafka
-    "cpufeatures",      // the same
-    "crypto-common",    // the same
-    "digest",           // the same
-    "getrandom",        // ring, and rand through opentelemetry_sdk
-    "hashbrown",        // petgraph through pingora-core
-    "lock_api",         // pingora-core
-    "nom",              // x509-parser and lettre
-    "openssl-probe",    // rustls-native-certs; no OpenSSL
-    "parking_lot",      // pingora-core
-    "parking_lot_core", // the same
-    "r-efi",            // not on Linux
-    "rand",             // pingora-core, chitchat and opentelemetry_sdk
-    "rand_chacha",      // the same
-    "rand_core",        // the same
-    "redox_syscall",    // not on Linux
-    "syn",              // derive macros at build time
-    "synstructure",     // the same
-    "thiserror",        // pingora-core's tree
-    "thiserror-impl",   // the same
-    "windows-link",     // not on Linux
-    "windows-sys",      // the same
-    "zstd",             // chitchat and rskafka
-    "zstd-safe",        // the same
+const TWICE: [&str; 21] = [
+    "base64",         // rsasl through rskafka, sfv through pingora-core
+    "block-buffer",   // rsasl through rskafka
+    "cpufeatures",    // the same
+    "crypto-common",  // the same
+    "digest",         // the same
+    "getrandom",      // ring, and rand through opentelemetry_sdk
+    "hashbrown",      // petgraph through pingora-core
+    "nom",            // x509-parser and lettre
+    "openssl-probe",  // rustls-native-certs; no OpenSSL
+    "r-efi",          // not on Linux
+    "rand",           // pingora-core, chitchat and opentelemetry_sdk
+    "rand_chacha",    // the same
+    "rand_core",      // the same
+    "syn",            // derive macros at build time
+    "synstructure",   // the same
+    "thiserror",      // pingora-core's tree
+    "thiserror-impl", // the same
+    "windows-link",   // not on Linux
+    "windows-sys",    // the same
+    "zstd",           // chitchat and rskafka
+    "zstd-safe",      // the same
 ];
 
 #[test]
