@@ -115,6 +115,22 @@ async fn a_group_that_fires_owes_or_is_muted_stays() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_open_incident_keeps_its_ledger_while_its_receiver_is_removed() {
+    let (world, node) = small_node().await;
+    node.fire(&["Open", "Past"]).await;
+    wait(&world, &[&node], hms(0, 1, 0)).await;
+    node.resolve(&["Past"]).await;
+    wait(&world, &[&node], hms(0, 10, 0)).await;
+
+    world.configure("{route: {receiver: nobody}, receivers: [name: nobody]}");
+    node.handle.reload().await.unwrap();
+    wait(&world, &[&node], hms(3, 0, 0)).await;
+
+    evict_past_groups(&node);
+    assert_eq!(["Open", "Past"].map(|name| groups(&node, name)), [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_ledger_of_a_replaced_url_goes_with_its_successor() {
     let (world, node) = small_node().await;
     node.fire(&["Down"]).await;
