@@ -16,10 +16,14 @@ use serde::{Deserialize, Deserializer};
 /// # Errors
 /// The cause, with its line and column.
 pub fn first<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
-    let read = |json: &[u8]| T::deserialize(&mut serde_json::Deserializer::from_slice(json));
+    // One check of the whole text is much faster than serde_json's check of each string.
+    let read = |json: &str| T::deserialize(&mut serde_json::Deserializer::from_str(json));
 
-    // The repair would slow down every valid post.
-    read(json).or_else(|_| read(as_unicode(json).as_bytes()))
+    match str::from_utf8(json).map(read) {
+        Ok(Ok(value)) => Ok(value),
+        // The repair would slow down every valid post.
+        _ => read(&as_unicode(json)),
+    }
 }
 
 /// Replaces invalid UTF-8, and the escapes of unpaired surrogates.
@@ -172,7 +176,7 @@ mod tests {
 
     #[test]
     fn what_go_accepts_is_accepted() {
-        let cases: [(&[u8], &str); 8] = [
+        let cases: [(&[u8], &str); 9] = [
             (b"null", ""),
             (br#"{"THETEXT":"a","other":[1e999,{}]} xx"#, "a"),
             (br#"{"theText":"a","theText":"b"}"#, "b"),
@@ -181,6 +185,7 @@ mod tests {
             (br#"{"theText":"\ud83d\ud83d\ude00"}"#, "\u{fffd}😀"),
             (br#"{"theText":"\\ud800\ud800"}"#, "\\ud800\u{fffd}"),
             (b"{\"theText\":\"caf\xe9\"}", "caf\u{fffd}"),
+            (b"{\"other\":\"\xff\",\"theText\":\"a\"}\xff", "a"),
         ];
 
         for (json, expected) in cases {
