@@ -26,6 +26,14 @@ pub(super) struct Prometheus {
     pub(super) resend_delay: Ms,
     /// Prometheus posts nothing in this time, and forgets its alerts.
     pub(super) down: Range<Ms>,
+    /// See [`Post::host`].
+    pub(super) host: Option<usize>,
+    /// An evaluation sees the conditions as they were this long ago.
+    pub(super) scrape_age: Ms,
+    /// The replica's clock is this far behind.
+    pub(super) clock_lag: Ms,
+    /// Alerts whose conditions the replica cannot see, each with the time of that blindness.
+    pub(super) blind: Vec<(usize, Range<Ms>)>,
 }
 
 struct ActiveAlert {
@@ -47,13 +55,36 @@ impl Prometheus {
                 continue;
             }
 
-            evaluate(&mut active, episodes, now);
+            evaluate(&mut active, self.firing(episodes, now), now);
             let alerts = self.take_due(&mut active, now);
             if !alerts.is_empty() {
-                posts.push(Post { at: now, node: None, is_from_prometheus: true, alerts });
+                let host = self.host;
+                posts.push(Post { at: now, node: None, is_from_prometheus: true, host, alerts });
             }
         }
         posts
+    }
+
+    /// How long a firing post is valid.
+    pub(super) fn validity(&self) -> Ms {
+        4 * self.resend_delay.max(self.evaluation_interval)
+    }
+
+    /// The time between two resends. Only an evaluation after the resend delay posts again.
+    pub(super) fn resend_interval(&self) -> Ms {
+        (self.resend_delay / self.evaluation_interval + 1) * self.evaluation_interval
+    }
+
+    /// The alerts whose conditions an evaluation sees, each with [`Episode::expires`].
+    fn firing(&self, episodes: &[Episode], now: Ms) -> BTreeMap<usize, bool> {
+        let scraped_at = now - self.scrape_age;
+        let is_hidden = |alert: usize| {
+            self.blind.iter().any(|(one, during)| *one == alert && during.contains(&scraped_at))
+        };
+
+        let current = episodes.iter().filter(|episode| episode.during.contains(&scraped_at));
+        let seen = current.filter(|episode| !is_hidden(episode.alert));
+        seen.map(|episode| (episode.alert, episode.expires)).collect()
     }
 
     fn take_due(
@@ -61,23 +92,21 @@ impl Prometheus {
         active: &mut BTreeMap<usize, ActiveAlert>,
         now: Ms,
     ) -> Vec<(usize, Range<Ms>)> {
-        let valid_until = now + 4 * self.resend_delay.max(self.evaluation_interval);
+        let valid_until = now + self.validity();
         let mut due = Vec::new();
 
         for (index, alert) in active {
             if alert.sent_at.is_none_or(|sent_at| sent_at + self.resend_delay < now) {
                 alert.sent_at = Some(now);
-                due.push((*index, alert.fired_at..alert.resolved_at.unwrap_or(valid_until)));
+                let end = alert.resolved_at.unwrap_or(valid_until);
+                due.push((*index, alert.fired_at - self.clock_lag..end - self.clock_lag));
             }
         }
         due
     }
 }
 
-fn evaluate(active: &mut BTreeMap<usize, ActiveAlert>, episodes: &[Episode], now: Ms) {
-    let current = episodes.iter().filter(|episode| episode.during.contains(&now));
-    let firing = BTreeMap::from_iter(current.map(|episode| (episode.alert, episode.expires)));
-
+fn evaluate(active: &mut BTreeMap<usize, ActiveAlert>, firing: BTreeMap<usize, bool>, now: Ms) {
     active.retain(|index, alert| match alert.resolved_at {
         Some(at) => !firing.contains_key(index) && now < at + RESOLVED_RETENTION,
         None if firing.contains_key(index) => true,
@@ -91,5 +120,44 @@ fn evaluate(active: &mut BTreeMap<usize, ActiveAlert>, episodes: &[Episode], now
     for (index, expires) in firing {
         let fired = ActiveAlert { fired_at: now, resolved_at: None, sent_at: None, expires };
         active.entry(index).or_insert(fired);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::scenario::SECOND;
+
+    /// Each post's time, start and end in seconds, for an outage from second 10 to second 200.
+    fn posts(replica: Prometheus) -> Vec<[Ms; 3]> {
+        let replica = Prometheus { evaluation_interval: MINUTE, resend_delay: MINUTE, ..replica };
+        let outage = Episode { alert: 0, during: 10 * SECOND..200 * SECOND, expires: false };
+
+        let times = |post: Post| [post.at, post.alerts[0].1.start, post.alerts[0].1.end];
+        let posts = replica.posts(&[outage], 60 * MINUTE).into_iter();
+        posts.map(|post| times(post).map(|at| at / SECOND)).collect()
+    }
+
+    #[test]
+    fn default_timers_resend_every_two_minutes_and_a_resolution_for_fifteen() {
+        let posts = posts(Prometheus::default());
+
+        assert_eq!(posts[..4], [[60, 60, 300], [180, 60, 420], [240, 60, 240], [360, 60, 240]]);
+        assert_eq!(posts.last(), Some(&[1_080, 60, 240]));
+    }
+
+    #[test]
+    fn the_firing_posts_of_a_slow_clock_end_in_the_past() {
+        let posts = posts(Prometheus { clock_lag: 6 * MINUTE, ..Prometheus::default() });
+
+        assert_eq!(posts[..3], [[60, -300, -60], [180, -300, 60], [240, -300, -120]]);
+    }
+
+    #[test]
+    fn a_blind_replica_resolves_a_lasting_outage() {
+        let blind = vec![(0, 100 * SECOND..200 * SECOND)];
+        let posts = posts(Prometheus { blind, ..Prometheus::default() });
+
+        assert_eq!(posts[..3], [[60, 60, 300], [120, 60, 120], [240, 60, 120]]);
     }
 }

@@ -302,6 +302,8 @@ impl Stage {
 
         let sender = if post.is_from_prometheus { Sender::Evaluator } else { Sender::Script };
         let value = if self.scenario.has_annotations { post.at } else { 0 }.to_string();
+        let url =
+            post.host.map(|host| format!("http://prometheus{host}.test:9090/graph?g0.expr=up"));
         let alerts = Vec::from_iter(post.alerts.iter().map(|(alert, times)| {
             let has_times = self.scenario.timeless_alert != Some(*alert);
             AlertInput {
@@ -309,6 +311,7 @@ impl Stage {
                 annotations: Labels::new([("value", &*value)]),
                 starts_at: has_times.then(|| timestamp(times.start)),
                 ends_at: has_times.then(|| timestamp(times.end)),
+                generator_url: url.as_deref().unwrap_or_default().into(),
                 sender,
                 ..AlertInput::default()
             }

@@ -96,6 +96,8 @@ pub(super) struct Post {
     pub(super) node: Option<usize>,
     /// Otherwise a script sends the post.
     pub(super) is_from_prometheus: bool,
+    /// The number of the host in each alert's `generatorURL`. `None` leaves that URL empty.
+    pub(super) host: Option<usize>,
     /// Each alert with its `startsAt` and `endsAt`.
     pub(super) alerts: Vec<(usize, Range<Ms>)>,
 }

@@ -63,7 +63,13 @@ impl Generator {
         let mut at = self.time(self.active());
         for _ in 0..=self.random.below(3) {
             let alerts = vec![(alert, at..at + RESOLVE_TIMEOUT)];
-            self.scenario.posts.push(Post { at, node: None, is_from_prometheus: false, alerts });
+            self.scenario.posts.push(Post {
+                at,
+                node: None,
+                is_from_prometheus: false,
+                host: None,
+                alerts,
+            });
             at = self.period(at).end;
         }
     }
@@ -158,9 +164,13 @@ impl Generator {
         let resend_delay = if is_large || self.random.one_in(2) { MINUTE } else { 10 * SECOND };
 
         for _replica in 0..=self.random.below(2) {
-            let first_evaluation = self.time(0..evaluation_interval);
-            let down = self.prometheus_down.clone();
-            let replica = Prometheus { first_evaluation, evaluation_interval, resend_delay, down };
+            let replica = Prometheus {
+                first_evaluation: self.time(0..evaluation_interval),
+                evaluation_interval,
+                resend_delay,
+                down: self.prometheus_down.clone(),
+                ..Prometheus::default()
+            };
             self.replicas.push(replica);
         }
     }

@@ -75,6 +75,7 @@ fn a_returning_node_resolves_nothing_before_it_has_the_records_of_the_others() {
             at: 40 * SECOND,
             node: None,
             is_from_prometheus: false,
+            host: None,
             alerts: valid(0..5_000),
         });
         isolate(&mut scenario, seconds(30, 60));

@@ -40,6 +40,7 @@ pub(super) fn post(second: Ms, alerts: Range<usize>, times: Range<Ms>) -> Post {
         at: second * SECOND,
         node: None,
         is_from_prometheus: false,
+        host: None,
         alerts: alerts.map(|one| (one, times.clone())).collect(),
     }
 }
