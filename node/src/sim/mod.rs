@@ -1,7 +1,8 @@
 //! Deterministic simulation of whole nodes. See docs/dev/simulation.md.
 //!
 //! `generate` turns a seed into a `scenario`, `run` plays the scenario and records a `trace`, and
-//! `check` compares the two.
+//! `check` compares the two. `truth` has scenarios of its own, and compares the pager's incidents
+//! with the true outages.
 
 mod check;
 mod config;
@@ -17,3 +18,4 @@ mod scenario;
 pub(crate) mod server;
 mod tests;
 mod trace;
+mod truth;

@@ -22,7 +22,7 @@ mod receiver;
 mod report;
 mod routing;
 mod safety;
-mod spans;
+pub(super) mod spans;
 
 use std::collections::BTreeMap;
 

@@ -5,11 +5,11 @@ use std::ops::Range;
 use crate::sim::scenario::Ms;
 
 /// Later than any run, and far from overflow.
-pub(super) const NEVER: Ms = Ms::MAX / 4;
+pub(in crate::sim) const NEVER: Ms = Ms::MAX / 4;
 
 /// Sorted ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Spans(Vec<Range<Ms>>);
+pub(in crate::sim) struct Spans(Vec<Range<Ms>>);
 
 impl FromIterator<Range<Ms>> for Spans {
     fn from_iter<T: IntoIterator<Item = Range<Ms>>>(ranges: T) -> Self {
@@ -34,53 +34,53 @@ impl From<Range<Ms>> for Spans {
 }
 
 impl Spans {
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = Range<Ms>> {
+    pub(in crate::sim) fn iter(&self) -> impl DoubleEndedIterator<Item = Range<Ms>> {
         self.0.iter().cloned()
     }
 
-    pub(super) fn or(&self, other: &Self) -> Self {
+    pub(in crate::sim) fn or(&self, other: &Self) -> Self {
         self.iter().chain(other.iter()).collect()
     }
 
-    pub(super) fn not(&self) -> Self {
+    pub(in crate::sim) fn not(&self) -> Self {
         let starts = [-NEVER].into_iter().chain(self.iter().map(|span| span.end));
         let ends = self.iter().map(|span| span.start).chain([NEVER]);
         starts.zip(ends).map(|(start, end)| start..end).collect()
     }
 
-    pub(super) fn and(&self, other: &Self) -> Self {
+    pub(in crate::sim) fn and(&self, other: &Self) -> Self {
         self.not().or(&other.not()).not()
     }
 
     /// The same spans, each ending that much later.
-    pub(super) fn extended(&self, by: Ms) -> Self {
+    pub(in crate::sim) fn extended(&self, by: Ms) -> Self {
         self.iter().map(|span| span.start..span.end + by).collect()
     }
 
-    pub(super) fn without(&self, other: &Self) -> Self {
+    pub(in crate::sim) fn without(&self, other: &Self) -> Self {
         self.not().or(other).not()
     }
 
-    pub(super) fn around(&self, at: Ms) -> Option<Range<Ms>> {
+    pub(in crate::sim) fn around(&self, at: Ms) -> Option<Range<Ms>> {
         self.iter().find(|span| span.contains(&at))
     }
 
-    pub(super) fn contains(&self, at: Ms) -> bool {
+    pub(in crate::sim) fn contains(&self, at: Ms) -> bool {
         self.around(at).is_some()
     }
 
     /// Whether the set has all times from `from` to `to`, both included.
-    pub(super) fn covers(&self, from: Ms, to: Ms) -> bool {
+    pub(in crate::sim) fn covers(&self, from: Ms, to: Ms) -> bool {
         self.around(to).is_some_and(|span| span.start <= from)
     }
 
     /// Whether the set has a time from `from` to `to`, both included.
-    pub(super) fn touches(&self, from: Ms, to: Ms) -> bool {
+    pub(in crate::sim) fn touches(&self, from: Ms, to: Ms) -> bool {
         self.iter().any(|span| span.start <= to && from < span.end)
     }
 
     /// The end of the first stretch of `length` after `from` that lies outside the set.
-    pub(super) fn gap_end(&self, from: Ms, length: Ms) -> Ms {
+    pub(in crate::sim) fn gap_end(&self, from: Ms, length: Ms) -> Ms {
         let start = self.iter().fold(from, |start, span| {
             if span.start <= start + length { start.max(span.end) } else { start }
         });

@@ -12,6 +12,7 @@ mod rules;
 mod scripts;
 mod seeds;
 mod single_faults;
+mod truth;
 
 use std::ops::Range;
 
