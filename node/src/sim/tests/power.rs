@@ -2,7 +2,8 @@
 //!
 //! Not every damage can be detected. An episode may be too short to be certain of a flush, and a
 //! fault may excuse a missing message. A rate below its record means that the checker has been
-//! widened.
+//! widened, or that the product sends other messages, so that other places are damaged. To tell
+//! the causes apart, run the former checker on the same traces.
 
 use std::collections::BTreeMap;
 
