@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use tocsin_core::alert::Times;
+use tocsin_core::alert::{EndKind, Times};
 use tocsin_core::group::{Groups, Inserted, Member};
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{AlertHash, Fingerprint, Labels};
@@ -17,6 +17,7 @@ use tocsin_core::ledger::Ledger;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::nflog::Entry;
 use tocsin_core::notification::{GroupState, MemberState, Policy, Status};
+use tocsin_core::post::{self, Arrival, Post};
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::route::{GroupBy, RouteSpec, Routes};
 use tocsin_core::silence::{Silence, Silencer};
@@ -78,11 +79,14 @@ fn labels(alerts: &[(Fingerprint, Labels)]) {
 /// What a post does to the times of what is there, and what a flush asks the log.
 fn merge(alerts: &[(Fingerprint, Labels)]) {
     let now = Timestamp::UNIX_EPOCH + Duration::from_secs(1000);
-    let post = |now| Times::of_post(None, None, now, Duration::from_secs(300)).unwrap();
-    let current = post(now - Duration::from_secs(60));
+    let (post, wait) = (Post::default(), Duration::from_secs(300));
+    let current = post.at_face_value(wait, now - Duration::from_secs(60));
+    let coverage = IngestCoverage::COMPLETE;
+    let arrival =
+        Arrival { now, resolve_timeout: wait, flush_within: wait, coverage, is_synced: true };
     report("merge: a repeat on top of what is there", ALERTS, || {
         for _ in alerts {
-            black_box(post(black_box(now)).merged_with(black_box(&current), now));
+            black_box(post::read(Some(black_box(&current)), black_box(&post), &arrival));
         }
     });
     let hashes: Vec<AlertHash> =
@@ -137,17 +141,7 @@ fn inhibit(alerts: &[(Fingerprint, Labels)]) {
     };
     let mut inhibitor = Inhibitor::new((0..50).map(rule).collect());
     let now = Timestamp::UNIX_EPOCH;
-    let times = Times {
-        starts_at: now,
-        ends_at: now + Duration::from_secs(300),
-        updated_at: now,
-        received_at: now,
-        continuity: tocsin_core::firing_period::Continuity::default(),
-        timeout: false,
-        explicit_end: false,
-        settled: false,
-        offsets: tocsin_core::time::Offsets::default(),
-    };
+    let times = Times::new(now, now + Duration::from_secs(300), EndKind::ValidUntil, now);
     report("inhibit: 50 rules, first and further updates", ALERTS, || {
         alerts
             .iter()

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::alert::{Alert, Times};
-use crate::firing_period::Continuity;
+use crate::alert::{Alert, EndKind, Times};
 use crate::label::{Labels, Lookup};
 use crate::matcher::Matchers;
 use crate::resolution::{self, IngestCoverage};
-use crate::time::{self, Offsets};
+use crate::time;
 
 /// The name of the alert about a lost heartbeat. Usual routes send the heartbeat's own name to nobody.
 pub const LOST: &str = "HeartbeatLost";
@@ -107,6 +106,11 @@ impl HeartbeatSource {
         let description = "Its source is down or cannot reach Tocsin, so its other alerts are missing too. If it is gone for good, forget it on the status page.";
         let summary = format!("The heartbeat {:.300} no longer arrives", self.labels.to_string());
         let name = self.labels.get("alertname");
+        let (ends_at, end_kind) = match fires {
+            true => (time::add(now, LOST_LASTS), EndKind::ValidUntil),
+            false => (now, EndKind::RESOLVED),
+        };
+
         Some(Alert {
             labels: lost_labels(&self.labels),
             annotations: Labels::from([
@@ -115,14 +119,7 @@ impl HeartbeatSource {
                 ("description", description),
             ]),
             generator_url: Box::default(),
-            starts_at: starts_at.min(now),
-            ends_at: if fires { time::add(now, LOST_LASTS) } else { now },
-            updated_at: now,
-            received_at: now,
-            continuity: Continuity::default(),
-            timeout: false,
-            explicit_end: !fires,
-            offsets: Offsets::default(),
+            times: Times::new(starts_at.min(now), ends_at, end_kind, now),
         })
     }
 
@@ -152,7 +149,7 @@ mod tests {
 
     /// The minute in which a heartbeat that ends in minute 4 is reported, with a split until that minute.
     fn raised(split_until: Option<i64>) -> Option<i64> {
-        let heartbeat = Times::of_post(None, Some(at(4)), at(0), Duration::ZERO).ok();
+        let heartbeat = Some(Times::new(at(0), at(4), EndKind::ValidUntil, at(0)));
         let source = HeartbeatSource {
             labels: Labels::default(),
             forgotten_at: None,

@@ -192,10 +192,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::alert::EndKind;
     use crate::label::Labels;
     use crate::matcher::{Mode, parse_matchers};
     use crate::resolution::IngestGap;
-    use crate::time::Offsets;
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
@@ -211,19 +211,10 @@ mod tests {
         text.split(',').filter_map(|pair| pair.split_once('=')).collect()
     }
 
-    fn times(ends_at: i64, explicit_end: bool) -> Times {
-        let (ends_at, now) = (at(ends_at), at(0));
-        Times {
-            starts_at: now,
-            ends_at,
-            updated_at: now,
-            received_at: now,
-            continuity: crate::firing_period::Continuity::default(),
-            timeout: false,
-            explicit_end,
-            settled: false,
-            offsets: Offsets::default(),
-        }
+    fn times(ends_at: i64, is_resolved: bool) -> Times {
+        let end_kind = if is_resolved { EndKind::RESOLVED } else { EndKind::ValidUntil };
+
+        Times::new(at(0), at(ends_at), end_kind, at(0))
     }
 
     struct World(Inhibitor);

@@ -4,6 +4,7 @@
 
 pub mod alert;
 pub mod consumer;
+pub mod continuity;
 pub mod csv;
 pub mod fallback;
 pub mod firing_period;
@@ -25,13 +26,14 @@ pub mod notification;
 pub mod notified;
 pub mod outages;
 pub mod ownership;
+pub mod post;
 pub mod quota;
+pub mod replicas;
 pub mod report;
 pub mod resolution;
 pub mod rights;
 pub mod route;
 pub mod sender;
 pub mod silence;
-pub mod slow_clock;
 pub mod time;
 pub mod timeline;

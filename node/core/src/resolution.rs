@@ -108,7 +108,7 @@ pub fn end(alert: &Times, coverage: &IngestCoverage) -> Timestamp {
 /// Whether posts that were missed may put off the alert's end.
 #[must_use]
 pub fn may_be_held(alert: &Times) -> bool {
-    !alert.explicit_end && !alert.settled
+    !alert.is_resolved() && !alert.settled
 }
 
 /// Whether the alert fires, has ended, or is held between the two.
@@ -137,7 +137,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::time::Offsets;
+    use crate::alert::EndKind;
 
     const MINUTE: i64 = 60;
     const GRACE: Duration = Duration::from_secs(300);
@@ -148,21 +148,13 @@ mod tests {
 
     /// An alert that ends by expiry.
     fn expiring(updated_at: i64, ends_at: i64) -> Times {
-        Times {
-            starts_at: at(-10_000),
-            ends_at: at(ends_at),
-            updated_at: at(updated_at),
-            received_at: at(-10_000),
-            continuity: crate::firing_period::Continuity::default(),
-            timeout: false,
-            explicit_end: false,
-            settled: false,
-            offsets: Offsets::default(),
-        }
+        let first = Times::new(at(-10_000), at(ends_at), EndKind::ValidUntil, at(-10_000));
+
+        Times { updated_at: at(updated_at), ..first }
     }
 
     fn resolved(alert: Times) -> Times {
-        Times { explicit_end: true, ..alert }
+        Times { end_kind: EndKind::RESOLVED, ..alert }
     }
 
     fn settled(alert: Times) -> Times {
@@ -270,11 +262,9 @@ mod tests {
     }
 
     fn alert() -> impl Strategy<Value = Times> {
-        (moment(), moment(), any::<bool>()).prop_map(|(updated_at, ends_at, explicit_end)| Times {
-            updated_at,
-            ends_at,
-            explicit_end,
-            ..expiring(0, 0)
+        (moment(), moment(), any::<bool>()).prop_map(|(updated_at, ends_at, is_resolved)| {
+            let alert = Times { updated_at, ends_at, ..expiring(0, 0) };
+            if is_resolved { resolved(alert) } else { alert }
         })
     }
 

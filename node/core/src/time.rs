@@ -4,6 +4,7 @@ pub mod natural;
 mod offset;
 mod packed;
 mod rfc3339;
+mod sender;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ pub use rfc3339::{
     BadTime, parse_api_time, parse_rfc3339, push_millis, push_nanos, rfc3339_millis, rfc3339_nanos,
     rfc3339_seconds,
 };
+pub use sender::SenderTime;
 
 /// `at` + `by`, or the last moment there is.
 #[must_use]

@@ -100,10 +100,12 @@ impl EndCause {
     /// Of an alert that is over.
     #[must_use]
     pub fn of(alert: &Times) -> Self {
-        match alert.continuity.missed_outage {
-            Some(_) => Self::Missed,
-            None if alert.explicit_end => Self::Resolved,
-            None => Self::Expired,
+        if alert.is_missed() {
+            Self::Missed
+        } else if alert.is_resolved() {
+            Self::Resolved
+        } else {
+            Self::Expired
         }
     }
 }

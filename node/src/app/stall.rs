@@ -83,13 +83,13 @@ impl RecentStall {
         let update = || known().filter(|known| self.began < known.updated_at);
         if end > self.now.max(self.ended) {
             let has_resolved = |update: &Times| {
-                update.explicit_end && start.is_some_and(|start| start < update.ends_at)
+                update.is_resolved() && start.is_some_and(|start| start < update.ends_at)
             };
             return update().is_some_and(|update| end < update.ends_at || has_resolved(&update));
         }
 
         // The same resolution from a second Prometheus contradicts nothing.
-        let has_fired_since = || update().is_some_and(|update| !update.explicit_end);
+        let has_fired_since = || update().is_some_and(|update| !update.is_resolved());
         let ends_in_stall = self.began < end && end <= self.ended;
 
         ends_in_stall && (!self.is_short || !has_synced || has_fired_since())
@@ -98,6 +98,9 @@ impl RecentStall {
 
 #[cfg(test)]
 mod tests {
+    use tocsin_core::post::Post;
+    use tocsin_core::time::SenderTime;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -123,7 +126,9 @@ mod tests {
     }
 
     fn stored(updated: i64, end: i64) -> Option<Times> {
-        Times::of_post(None, Some(at(end)), at(updated), Duration::ZERO).ok()
+        let post = Post { end: Some(SenderTime::posted(at(end))), ..Post::default() };
+
+        Some(post.at_face_value(Duration::ZERO, at(updated)))
     }
 
     #[test]

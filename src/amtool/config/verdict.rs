@@ -1,10 +1,9 @@
 //! Compares what a routing test expects with what the node's own rules do. Reads and prints nothing.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_core::alert::Times;
+use tocsin_core::alert::{EndKind, Times};
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::mute::out_of_hours;
@@ -50,8 +49,7 @@ fn outcomes<'a>(case: &'a Case, config: &'a Config) -> HashMap<Fingerprint, Outc
     let alerts: HashMap<_, _> =
         case.alerts.iter().map(|alert| (alert.labels.fingerprint(), &alert.labels)).collect();
     let now = Timestamp::UNIX_EPOCH;
-    let firing =
-        Times::of_post(None, None, now, Duration::from_secs(1)).expect("it ends after its start");
+    let firing = Times::new(now, Timestamp::MAX, EndKind::ValidUntil, now);
     let mut inhibitor = Inhibitor::new(config.inhibit.clone());
     alerts.iter().for_each(|(alert, labels)| inhibitor.update(*alert, *labels, &firing));
     let outcome = |labels: &'a Labels| {

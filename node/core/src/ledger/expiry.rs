@@ -6,7 +6,7 @@ use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 
 use super::{Ledger, Moment, Row};
-use crate::firing_period::Gap;
+use crate::continuity::Gap;
 use crate::group::tick_tolerance;
 use crate::label::AlertHash;
 use crate::notification::{GroupState, MemberState, Policy, Status};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 /// Any timestamp, such as one that was posted, in 9 bytes: its seconds have 40 bits.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[repr(C, packed)]
 pub struct PackedTime {
     high: i8,
@@ -71,6 +71,14 @@ mod tests {
         for at in [Timestamp::MIN, Timestamp::new(-1, -1).unwrap(), Timestamp::MAX] {
             assert_eq!(PackedTime::from(at).get(), at);
         }
+    }
+
+    #[test]
+    fn packed_times_keep_their_order() {
+        let around_1970 = [(-1, -5), (-1, 0), (0, -5), (0, 0), (0, 5), (1 << 32, 0)];
+        let times = around_1970.map(|(second, nano)| Timestamp::new(second, nano).unwrap());
+
+        assert!(times.map(PackedTime::from).is_sorted_by(|one, next| one < next));
     }
 
     #[test]

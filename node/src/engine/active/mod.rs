@@ -33,6 +33,7 @@ use crate::trace::Sink;
 pub(crate) struct ActiveConfig {
     pub(crate) config: Arc<Config>,
     pub(in crate::engine) largest_group_interval: Duration,
+    pub(in crate::engine) largest_timer_wait: Duration,
     /// No further request may begin; requests under way finish.
     pub(in crate::engine) stop: CancellationToken,
     /// Flags whose receivers cannot be used. The node runs without them.
@@ -84,6 +85,8 @@ impl ActiveConfig {
 
         let intervals = config.routes.iter().map(|(_, route)| route.group_interval);
         let largest_group_interval = intervals.max().unwrap_or_default();
+        let waits = config.routes.iter().map(|(_, route)| route.timer_wait());
+        let largest_timer_wait = waits.max().unwrap_or_default();
         let tracing = config.tracing.as_ref();
         let spans = tracing.map(|tracing| exporter::open(tracing, &parts.clock)).transpose();
         let spans = spans.unwrap_or_else(|error| {
@@ -105,6 +108,7 @@ impl ActiveConfig {
             alias_suffixes: aliases::find(&config, parts.clock.now()),
             receivers_by_route_key,
             largest_group_interval,
+            largest_timer_wait,
             stop,
             flag_mistakes,
             reload_notes: Vec::new(),

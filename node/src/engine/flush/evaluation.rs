@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::firing_period::{self, Gap};
+use tocsin_core::continuity::Gap;
+use tocsin_core::firing_period;
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{Content, MemberState, MuteCause, Status};
@@ -25,7 +26,7 @@ use crate::options::Style;
 pub(in crate::engine) struct GroupContent {
     /// In the order of notifications.
     pub(in crate::engine) members: Vec<MemberState>,
-    /// The texts of those that a notification may list, in the same order; only on request.
+    /// Their texts, in the same order; only on request.
     pub(super) alerts: Vec<ListedAlert>,
     /// The version of the silences that were asked.
     pub(super) silences_version: u64,
@@ -199,7 +200,7 @@ impl Flush {
                 ends_at: Some(alert.times().ends_at),
                 hash: state.hash,
             };
-            let expired_at = state.ends_at().filter(|_| !alert.times().explicit_end);
+            let expired_at = state.ends_at().filter(|_| !alert.times().is_resolved());
             evaluation.found.expiries.extend(expired_at.map(|at| (state.hash, at)));
 
             if moved.contains(&member.alert) && !state.is_resolved() {
@@ -241,7 +242,7 @@ impl Flush {
                 let alert = member.alert;
                 evaluation.found.observed.push(ObservedMember { alert, hash, has_ended, muted_by });
             }
-            if with_texts && (state.ends_at().is_some() || state.mute.is_none()) {
+            if with_texts {
                 let times = alert.times();
                 let text = alert.message(state.is_resolved());
                 let is_renewed = times.continuity.gap.is_some_and(|gap| {

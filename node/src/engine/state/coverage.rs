@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use tocsin_cluster::kind;
-use tocsin_core::alert::Times;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ledger::Ledger;
+use tocsin_core::post::Arrival;
 use tocsin_core::resolution::{self, IngestCoverage, IngestGap};
 
 use super::Shared;
+use crate::engine::active::ActiveConfig;
 use crate::engine::tables::alerts::AlertRef;
 
 /// Expiries in one write, for which posts wait.
@@ -69,10 +70,17 @@ impl Shared {
         }
     }
 
-    /// Whether posts of the alert may have been lost in a downtime, or have yet to arrive by a sync.
-    pub(in crate::engine) fn may_lack_posts(&self, alert: &Times) -> bool {
+    /// What the reading of a post at that time depends on.
+    pub(in crate::engine) fn arrival(&self, active: &ActiveConfig, now: Timestamp) -> Arrival {
         let is_ready = self.cluster.view().me().is_some_and(|me| me.ready);
-        !is_ready || !self.cluster.is_caught_up() || self.coverage().may_have_lost_posts_of(alert)
+
+        Arrival {
+            now,
+            resolve_timeout: active.config.resolve_timeout,
+            flush_within: active.largest_group_interval.max(active.largest_timer_wait),
+            coverage: self.coverage(),
+            is_synced: is_ready && self.cluster.is_caught_up(),
+        }
     }
 
     /// Sets `up_until_ms` to the last record from before the start, or from before the first of several starts in a

@@ -39,9 +39,9 @@ pub(in crate::engine) fn created_event(
             name: alert.labels.get("alertname").into(),
             labels: alert.labels.iter().collect(),
             annotations: alert.annotations.iter().collect(),
-            starts_at: alert.starts_at,
-            ends_at: alert.ends_at,
-            resolved: alert.ends_at <= now,
+            starts_at: alert.times.starts_at,
+            ends_at: alert.times.ends_at,
+            resolved: alert.times.is_past_end(now),
         },
     }
 }

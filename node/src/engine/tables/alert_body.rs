@@ -4,12 +4,11 @@ use bytes::{Bytes, BytesMut};
 use prost::Message;
 use prost::encoding::{self, message};
 use tocsin_cluster::Malformed;
-use tocsin_core::alert::{Alert, Times};
-use tocsin_core::firing_period::{Continuity, Gap};
+use tocsin_core::alert::{Alert, EndKind, Times};
+use tocsin_core::continuity::{AdvancingEnd, Continuity, Gap};
 use tocsin_core::label;
 use tocsin_core::missed_outage::{MissedOutage, Stage};
-use tocsin_core::slow_clock::AdvancingEnd;
-use tocsin_core::time::{Offset, Offsets};
+use tocsin_core::time::{Offset, Offsets, SenderTime};
 
 use super::body::{
     LABELS, PairRef, Time, decode, moment, next_field, optional_moment, put_pairs, put_text,
@@ -34,10 +33,10 @@ struct TimesBody {
     updated_at: Option<Time>,
     #[prost(message, optional, tag = "7")]
     received_at: Option<Time>,
-    /// The end was computed from the resolve timeout.
+    /// See [`EndKind::TimedOut`].
     #[prost(bool, tag = "8")]
     timeout: bool,
-    /// The sender said that it is resolved.
+    /// See [`EndKind::Resolved`]. It takes precedence over `timeout`.
     #[prost(bool, tag = "9")]
     explicit_end: bool,
     /// Minutes ahead of UTC in which the start is shown.
@@ -63,6 +62,13 @@ struct TimesBody {
     missed_outage: Option<MissedOutageBody>,
     #[prost(message, optional, tag = "18")]
     advancing_end: Option<AdvancingEndBody>,
+    /// Release 2.0.0 drops this field and the next two when it writes.
+    #[prost(message, optional, tag = "19")]
+    firing_end: Option<Time>,
+    #[prost(message, optional, tag = "20")]
+    overridden_end: Option<Time>,
+    #[prost(message, optional, tag = "21")]
+    relapsed_at: Option<Time>,
 }
 
 /// See [`MissedOutage`].
@@ -74,7 +80,8 @@ struct MissedOutageBody {
     ends_at: Option<Time>,
     #[prost(message, optional, tag = "3")]
     arrived_at: Option<Time>,
-    /// 0 posted, 1 resent, 2 due, 3 quiet.
+    /// 0 posted, 1 confirmed, 2 due, 3 quiet. An outage whose first post was late has 4 for
+    /// confirmed and 5 for due, which release 2.0.0 reads as quiet.
     #[prost(uint32, tag = "4")]
     stage: u32,
 }
@@ -82,27 +89,30 @@ struct MissedOutageBody {
 impl MissedOutageBody {
     fn new(outage: MissedOutage) -> Self {
         Self {
-            starts_at: Some(outage.starts_at.get().into()),
-            ends_at: Some(outage.ends_at.get().into()),
+            starts_at: Some(outage.starts_at.at_face_value().into()),
+            ends_at: Some(outage.ends_at.at_face_value().into()),
             arrived_at: Some(outage.arrived_at.get().into()),
-            stage: match outage.stage {
-                Stage::Posted => 0,
-                Stage::Resent => 1,
-                Stage::Due => 2,
-                Stage::Quiet => 3,
+            stage: match (outage.stage, outage.was_late) {
+                (Stage::Posted, _) => 0,
+                (Stage::Confirmed, false) => 1,
+                (Stage::Due, false) => 2,
+                (Stage::Quiet, _) => 3,
+                (Stage::Confirmed, true) => 4,
+                (Stage::Due, true) => 5,
             },
         }
     }
 
     fn read(self) -> Result<MissedOutage, Malformed> {
         Ok(MissedOutage {
-            starts_at: moment(self.starts_at, "missedOutage.startsAt")?.into(),
-            ends_at: moment(self.ends_at, "missedOutage.endsAt")?.into(),
+            starts_at: SenderTime::posted(moment(self.starts_at, "missedOutage.startsAt")?),
+            ends_at: SenderTime::posted(moment(self.ends_at, "missedOutage.endsAt")?),
             arrived_at: moment(self.arrived_at, "missedOutage.arrivedAt")?.into(),
+            was_late: matches!(self.stage, 4 | 5),
             stage: match self.stage {
                 0 => Stage::Posted,
-                1 => Stage::Resent,
-                2 => Stage::Due,
+                1 | 4 => Stage::Confirmed,
+                2 | 5 => Stage::Due,
                 _ => Stage::Quiet,
             },
         })
@@ -121,15 +131,15 @@ struct AdvancingEndBody {
 impl AdvancingEndBody {
     fn new(end: AdvancingEnd) -> Self {
         Self {
-            starts_at: Some(end.starts_at.get().into()),
-            ends_at: Some(end.ends_at.get().into()),
+            starts_at: Some(end.starts_at.at_face_value().into()),
+            ends_at: Some(end.ends_at.at_face_value().into()),
         }
     }
 
     fn read(self) -> Result<AdvancingEnd, Malformed> {
         Ok(AdvancingEnd {
-            starts_at: moment(self.starts_at, "advancingEnd.startsAt")?.into(),
-            ends_at: moment(self.ends_at, "advancingEnd.endsAt")?.into(),
+            starts_at: SenderTime::posted(moment(self.starts_at, "advancingEnd.startsAt")?),
+            ends_at: SenderTime::posted(moment(self.ends_at, "advancingEnd.endsAt")?),
         })
     }
 }
@@ -146,7 +156,7 @@ pub(in crate::engine) struct AlertParts<'a, P> {
 impl<'a> AlertParts<'a, label::Iter<'a>> {
     pub(in crate::engine) fn of(alert: &'a Alert) -> Self {
         let (labels, annotations) = (alert.labels.iter(), alert.annotations.iter());
-        Self { labels, annotations, generator_url: &alert.generator_url, times: alert.times() }
+        Self { labels, annotations, generator_url: &alert.generator_url, times: alert.times }
     }
 }
 
@@ -180,6 +190,15 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
     let gap =
         expired_at.zip(posted_at).map(|(expired_at, posted_at)| Gap { expired_at, posted_at });
 
+    let sender_time = |at, name| optional_moment(at, name).map(|at| at.map(SenderTime::posted));
+    let end_kind = if times.explicit_end {
+        EndKind::Resolved { firing_end: sender_time(times.firing_end, "firingEnd")? }
+    } else if times.timeout {
+        EndKind::TimedOut
+    } else {
+        EndKind::ValidUntil
+    };
+
     Ok(Times {
         starts_at: moment(times.starts_at, "startsAt")?,
         ends_at: moment(times.ends_at, "endsAt")?,
@@ -188,12 +207,13 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
         continuity: Continuity {
             since: optional_moment(times.period_since, "periodSince")?,
             fired_at: optional_moment(times.fired_at, "firedAt")?,
+            relapsed_at: optional_moment(times.relapsed_at, "relapsedAt")?.map(Into::into),
+            overridden_end: sender_time(times.overridden_end, "overriddenEnd")?,
             gap,
             missed_outage: times.missed_outage.map(MissedOutageBody::read).transpose()?,
             advancing_end: times.advancing_end.map(AdvancingEndBody::read).transpose()?,
         },
-        timeout: times.timeout,
-        explicit_end: times.explicit_end,
+        end_kind,
         settled: times.settled,
         offsets: Offsets { start, end },
     })
@@ -229,18 +249,17 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             updated_at,
             received_at,
             continuity,
-            timeout,
-            explicit_end,
+            end_kind,
             offsets,
             settled,
         } = self.times;
         for (tag, at) in [(4, starts_at), (7, received_at)] {
             message::encode(tag, &Time::from(at), out);
         }
-        for (tag, flag) in [(8, timeout), (9, explicit_end)] {
-            if flag {
-                encoding::bool::encode(tag, &flag, out);
-            }
+        match end_kind {
+            EndKind::TimedOut => encoding::bool::encode(8, &true, out),
+            EndKind::Resolved { .. } => encoding::bool::encode(9, &true, out),
+            EndKind::ValidUntil => {}
         }
         for (tag, offset) in [(10, offsets.start), (11, offsets.end)] {
             if offset != Offset::default() {
@@ -265,11 +284,28 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
         if let Some(end) = continuity.advancing_end {
             message::encode(18, &AdvancingEndBody::new(end), out);
         }
+        if let EndKind::Resolved { firing_end: Some(end) } = end_kind {
+            message::encode(19, &Time::from(end.at_face_value()), out);
+        }
+        if let Some(end) = continuity.overridden_end {
+            message::encode(20, &Time::from(end.at_face_value()), out);
+        }
+        if let Some(at) = continuity.relapsed_at {
+            message::encode(21, &Time::from(at.get()), out);
+        }
         // Last, since a repeat moves them: see [`fixed_len`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
             message::encode(tag, &Time::from(at), out);
         }
     }
+}
+
+/// The times in a body, whose texts are skipped unread.
+pub(in crate::engine) fn times_of(mut body: &[u8]) -> Option<Times> {
+    while body.first()? >> 3 <= GENERATOR_URL {
+        next_field(&mut body).ok()?;
+    }
+    decode_times(body).ok()
 }
 
 /// A repeated alert differs from its end on.
@@ -285,8 +321,6 @@ pub(in crate::engine) fn fixed_len(body: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use jiff::Timestamp;
 
     use super::*;
@@ -303,20 +337,22 @@ mod tests {
             continuity: Continuity {
                 since: Some(at(1, 2)),
                 fired_at: Some(at(3, 4)),
+                relapsed_at: Some(at(9, 6).into()),
+                overridden_end: Some(SenderTime::posted(at(9, 7))),
                 gap: Some(Gap { expired_at: at(5, 6), posted_at: at(7, 8) }),
                 missed_outage: Some(MissedOutage {
-                    starts_at: at(9, 1).into(),
-                    ends_at: at(9, 2).into(),
+                    starts_at: SenderTime::posted(at(9, 1)),
+                    ends_at: SenderTime::posted(at(9, 2)),
                     arrived_at: at(9, 3).into(),
+                    was_late: true,
                     stage: Stage::Due,
                 }),
                 advancing_end: Some(AdvancingEnd {
-                    starts_at: at(9, 4).into(),
-                    ends_at: at(9, 5).into(),
+                    starts_at: SenderTime::posted(at(9, 4)),
+                    ends_at: SenderTime::posted(at(9, 5)),
                 }),
             },
-            timeout: true,
-            explicit_end: false,
+            end_kind: EndKind::Resolved { firing_end: Some(SenderTime::posted(at(9, 8))) },
             settled: true,
             offsets: Offsets { start: Offset::of_minutes(-150), end: Offset::default() },
         };
@@ -331,7 +367,10 @@ mod tests {
         let fixed = TimesBody {
             starts_at: time(times.starts_at),
             received_at: time(times.received_at),
-            timeout: true,
+            explicit_end: true,
+            firing_end: time(at(9, 8)),
+            overridden_end: time(at(9, 7)),
+            relapsed_at: time(at(9, 6)),
             starts_offset: -150,
             period_since: time(at(1, 2)),
             fired_at: time(at(3, 4)),
@@ -360,7 +399,8 @@ mod tests {
 
     #[test]
     fn texts_are_stripped_only_from_a_body_that_has_exactly_them() {
-        let times = Times::of_post(None, None, Timestamp::UNIX_EPOCH, Duration::ZERO).unwrap();
+        let now = Timestamp::UNIX_EPOCH;
+        let times = Times::new(now, now, EndKind::TimedOut, now);
         let (a, b) = (("a", "1"), ("b", ""));
         let lists: [&[PairRef<'_>]; 5] = [&[], &[a], &[b], &[("a", "2")], &[a, b]];
         let pairs = lists.iter().flat_map(|labels| lists.map(|annotations| (*labels, annotations)));

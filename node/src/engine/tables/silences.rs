@@ -279,16 +279,16 @@ impl SilenceTable {
         self.inner.lock().silencer.acknowledgements(alert).cloned().collect()
     }
 
-    /// The ID of each active acknowledgement, after its alert.
+    /// Each active acknowledgement as its alert, its ID and the time of its last change.
     pub(in crate::engine) fn active_acknowledgements(
         &self,
         now: Timestamp,
-    ) -> Vec<(Fingerprint, Box<str>)> {
+    ) -> Vec<(Fingerprint, Box<str>, Timestamp)> {
         let rows = self.inner.lock();
         let all = rows.silencer.all_acknowledgements();
         let active = all.filter(|(_, silence)| silence.state(now) == State::Active);
 
-        active.map(|(alert, silence)| (alert, silence.id.clone())).collect()
+        active.map(|(alert, silence)| (alert, silence.id.clone(), silence.updated_at)).collect()
     }
 
     /// How many silences did not compile, of records and of upstream's file.

@@ -163,3 +163,41 @@ async fn the_example_of_the_manual_escalates_to_the_lead_of_each_team() {
     ];
     assert_eq!(world.heard(), expected);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lasting_relapse_ends_the_acknowledgement_and_the_escalation_waits_anew() {
+    for is_resent in [false, true] {
+        let world = World::new().await;
+        world.configure(PER_ALERT);
+        let node = world.node().await;
+        node.fire(&["Relapse/a", "Flap/a", "Retaken/a"]).await;
+        world.run(&[&node], hms(0, 2, 0)).await;
+        for name in ["Relapse", "Flap", "Retaken"] {
+            super::outages::acknowledge(&node, &[name, "a"]).await;
+        }
+
+        // All three alerts return in minute 10, and one of them keeps flapping.
+        node.resolve(&["Relapse/a", "Flap/a", "Retaken/a"]).await;
+        world.run(&[&node], hms(0, 8, 0)).await;
+        world.heard();
+        node.fire(&["Relapse/a", "Retaken/a"]).await;
+
+        for round in 0..4 {
+            node.fire(&["Flap/a"]).await;
+            world.run(&[&node], hms(0, 1, 0)).await;
+            if round == 0 {
+                super::outages::acknowledge(&node, &["Retaken", "a"]).await;
+            }
+            for _ in 0..26 {
+                node.fire(if is_resent { &["Relapse/a"] } else { &[] }).await;
+                world.run(&[&node], hms(0, 0, 30)).await;
+            }
+            node.resolve(&["Flap/a"]).await;
+            world.run(&[&node], hms(0, 1, 0)).await;
+        }
+
+        let line = |heard: &Heard| format!("{} {} {}", heard.second / 60, heard.path, heard.text());
+        let heard = Vec::from_iter(world.sink.take().iter().map(line));
+        assert_eq!(heard, ["25 /on-call firing Relapse/a", "55 /team-lead firing Relapse/a"]);
+    }
+}

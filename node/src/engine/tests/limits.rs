@@ -262,7 +262,7 @@ async fn the_number_of_labels_is_limited_only_for_new_alerts() {
         size_max: usize::MAX,
         offset: time::Offset::default(),
     };
-    let old = wide(1001).accept(&rules, epoch()).unwrap();
+    let (old, _) = wide(1001).accept(&rules, epoch()).unwrap();
     node.shared.cluster.put(|writer| {
         node.shared.tables.alerts.write(writer, old.labels.fingerprint(), &old, hour);
     });

@@ -95,7 +95,7 @@ async fn an_alert_that_has_arrived_under_its_own_labels_does_not_count_as_relabe
     minute(&world, &node, &[]).await;
     five_minutes(&world, &node, &[("Down/a", 600, 700)]).await;
 
-    assert_eq!(world.heard(), ["781 /pager: firing Down/a", "781 /pager: resolved Down/a!"]);
+    assert_eq!(world.heard(), ["721 /pager: firing Down/a", "721 /pager: resolved Down/a!"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -277,4 +277,66 @@ async fn the_two_posts_may_reach_different_nodes_one_of_which_has_just_joined() 
 
     let texts = Vec::from_iter(world.sink.take().iter().map(|heard| heard.text()));
     assert_eq!(texts, ["firing Down", "resolved Down!"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_whose_first_post_was_late_pages_at_the_flush_if_it_has_outlasted_the_wait() {
+    for (name, end, expected) in [
+        ("Down", 632, &["642 /pager: firing Down", "642 /pager: resolved Down!"][..]),
+        ("Down", 631, &[]),
+        ("Night", 632, &[]),
+        ("Down", 643, &["642 /pager: firing Down"]),
+    ] {
+        let (world, node) = start(|_| {}).await;
+        world.run_by_seconds(&[&node], 12).await;
+        post_from(&node, Sender::Evaluator, name, 600, Some(840)).await;
+        world.run_by_seconds(&[&node], u32::try_from(end - 612).unwrap()).await;
+
+        for _ in 0..3 {
+            minute(&world, &node, &[(name, 600, end)]).await;
+        }
+        assert_eq!(world.heard(), expected, "{name} {end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_outage_that_a_flush_has_found_inhibited_stays_quiet() {
+    let (world, node) = start(|_| {}).await;
+    world.run_by_seconds(&[&node], 12).await;
+    post_from(&node, Sender::Evaluator, "Symptom", 600, Some(840)).await;
+    world.run_by_seconds(&[&node], 25).await;
+    minute(&world, &node, &[("Cause", 637, 877)]).await;
+
+    five_minutes(&world, &node, &[("Cause", 637, 697), ("Symptom", 600, 697)]).await;
+    let heard = world.heard();
+    assert!(heard.iter().all(|line| line.contains("Cause")) && !heard.is_empty(), "{heard:?}");
+}
+
+/// Posts an alert from each of these servers.
+async fn post_by(node: &TestNode, servers: &[&str], alert: &str, end: i64) {
+    let by_server = |server| AlertInput {
+        generator_url: format!("http://{server}:9090/graph?g0.expr=up").into(),
+        ..input_from(Sender::Evaluator, alert, 600, Some(end))
+    };
+
+    node.handle.post_alerts(ApiVersion::V2, servers.iter().map(by_server).collect()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_equal_start_shows_a_relabelling_only_among_replicas() {
+    for (server, is_paged) in [("near-0", false), ("near-1", false), ("far", true)] {
+        let (world, node) = start(|_| {}).await;
+        for end in [840, 660] {
+            post_by(&node, &["near-0", "near-1"], "Down/near", end).await;
+            minute(&world, &node, &[]).await;
+        }
+        world.run(&[&node], hms(0, 5, 0)).await;
+        world.heard();
+
+        for _ in 0..3 {
+            post_by(&node, &[server], "Down/other", 660).await;
+            minute(&world, &node, &[]).await;
+        }
+        assert_eq!(!world.heard().is_empty(), is_paged, "{server}");
+    }
 }

@@ -161,7 +161,7 @@ async fn an_acknowledged_alert_is_over_when_it_has_been_so_for_a_quarter_of_an_h
     world.run(&[&node], hms(0, 10, 0)).await;
     assert_eq!(heard(&world), ["incident: resolved Down/a!"]);
     node.fire(&["Down/a"]).await;
-    world.run(&[&node], hms(2, 0, 0)).await;
+    world.run(&[&node], hms(0, 10, 0)).await;
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 14, 0)).await;
     assert_eq!(heard(&world), [""; 0]);

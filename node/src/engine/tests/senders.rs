@@ -209,3 +209,32 @@ async fn a_restart_soon_after_the_first_start_is_no_migration() {
     heard.sort();
     assert_eq!(heard, ["80 /a: firing Earlier", "80 /b: firing Earlier"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_blind_replica_ends_nothing_twice_even_if_its_posts_race_those_of_the_other() {
+    for blind_is_first in [false, true] {
+        let world = World::new().await;
+        world.configure(CONFIG);
+        let one = world.member("one", &[]).await;
+        let two = world.member("two", &[&one]).await;
+        post_from(&one, Sender::Evaluator, "Down", 0, Some(240)).await;
+        world.run(&[&one, &two], hms(0, 0, 45)).await;
+
+        for round in 0..8 {
+            let mut ends = [45, 45 + 240 + 60 * round];
+            ends.rotate_left(usize::from(!blind_is_first));
+            let post = |node, end| post_from(node, Sender::Evaluator, "Down", 0, Some(end));
+
+            tokio::join!(post(&one, ends[0]), post(&two, ends[1]));
+            world.run(&[&one, &two], hms(0, 1, 0)).await;
+            if round == 2 {
+                world.heard();
+            }
+        }
+        assert_eq!(world.heard(), [""; 0], "{blind_is_first}");
+
+        post_from(&two, Sender::Evaluator, "Down", 0, Some(525)).await;
+        world.run(&[&one, &two], hms(0, 1, 0)).await;
+        assert_eq!(world.sink.take()[0].text(), "resolved Down!");
+    }
+}

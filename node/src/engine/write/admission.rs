@@ -69,7 +69,7 @@ impl<'a> Admission<'a> {
     ) -> Option<Admitted> {
         let tables = &self.shared.tables;
         // A resolved alert that has left its groups needs their room again when it fires.
-        let fires = alert.ends_at > self.now;
+        let fires = !alert.times.is_past_end(self.now);
         let has_room = tables
             .alerts
             .with(fingerprint, |stored| !fires || !stored.has_left_its_groups(self.now));

@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_cluster::{Draft, Durability, Table as _, Writer, kind};
+use tocsin_core::alert::Alert;
 use tocsin_core::consumer::AlertConsumer;
 use tocsin_core::heartbeat::{
     self, HeartbeatSource, HeartbeatState, NAME_ANNOTATION, OverdueObservation,
 };
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::MatchOp;
+use tocsin_core::post::Post;
 use tocsin_core::quota::Quota;
 use tocsin_core::resolution::{self, IngestCoverage};
-use tocsin_core::sender::Sender;
 use tocsin_core::time;
+use tocsin_core::time::SenderTime;
 use tracing::{error, info, warn};
 
-use super::ingest;
+use super::ingest::Update;
 use crate::access::Actor;
 use crate::engine::state::Shared;
 use crate::engine::state::limits::LimitKind;
@@ -141,15 +143,20 @@ fn step(
         (_, None) => writer.renew(kind::HEARTBEAT, &key(id), SOURCE_KEEP),
     }
     let alert = source.change(coverage, doubt, now)?;
-    let keep =
-        tombstone(shared.active.load().largest_group_interval, shared.options.data_retention);
-    match source.lost.filter(|_| pulse == HeartbeatState::Lost) {
+
+    let active = shared.active.load();
+    let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
+    let fingerprint = alert.labels.fingerprint();
+    let [start, end] = [alert.times.starts_at, alert.times.ends_at].map(SenderTime::posted);
+    let post = Post { start: Some(start), end: Some(end), ..Post::default() };
+
+    let update = Update::read(shared, fingerprint, &post, &shared.arrival(&active, now))?;
+    let alert = Alert { times: update.reading.times, ..alert };
+    if pulse == HeartbeatState::Lost {
         // The heartbeat may be back on the other side of a split.
-        Some(lost) => shared.tables.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
-        None => {
-            let alert = (alert.labels.fingerprint(), alert);
-            ingest::store(shared, writer, alert, Sender::Script, now, keep);
-        }
+        shared.tables.alerts.write_resend(writer, fingerprint, &alert, keep);
+    } else {
+        update.store(shared, writer, &alert, keep);
     }
     Some(pulse)
 }
@@ -200,7 +207,7 @@ fn source(
         (alert.times(), alert.annotations().all(|annotation| annotation != own))
     });
     let lost = lost
-        .filter(|(times, _)| !times.explicit_end && !resolution::has_ended(times, coverage, now));
+        .filter(|(times, _)| !times.is_resolved() && !resolution::has_ended(times, coverage, now));
     Some(HeartbeatSource {
         forgotten_at: stored
             .forgotten_at

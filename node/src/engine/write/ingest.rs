@@ -5,12 +5,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_cluster::{Durability, Writer};
-use tocsin_core::alert::{Alert, AlertInput, IntakeRules, Times};
-use tocsin_core::firing_period::{self, Continuity, Gap};
+use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::missed_outage::MissedOutage;
-use tocsin_core::sender::Sender;
-use tocsin_core::{slow_clock, time};
+use tocsin_core::post::{self, Arrival, Post, Reading};
+use tocsin_core::time;
 use tocsin_service::clock::local_zone;
 use tracing::warn;
 
@@ -33,7 +31,7 @@ const REASONS_MAX: usize = 100;
 pub struct Posted {
     /// Why alerts were refused: the limit of alerts, then the first hundred reasons in the order of the batch. All other alerts are stored.
     pub invalid: Vec<String>,
-    /// Whether at least one alert was stored.
+    /// Whether at least one alert was stored, or is stored with newer times.
     pub has_stored: bool,
     /// Whether a limit is among the reasons.
     pub is_limited: bool,
@@ -60,9 +58,8 @@ pub(in crate::engine) async fn post(
     for input in inputs {
         let fires = input.ends_at.is_none_or(|end| now < end);
         shared.metrics.received(version, fires);
-        let sender = input.sender;
         match input.accept(&rules, now) {
-            Ok(alert) => accepted.push((alert.labels.fingerprint(), alert, sender)),
+            Ok((alert, post)) => accepted.push((alert.labels.fingerprint(), alert, post)),
             Err(invalid) => {
                 shared.metrics.invalid(version);
                 if posted.invalid.len() < REASONS_MAX {
@@ -78,10 +75,14 @@ pub(in crate::engine) async fn post(
     let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
     let write = |writer: &mut Writer<'_>| {
         let mut admission = Admission::new(shared, &active, version, now);
-        for (fingerprint, mut alert, sender) in accepted {
-            if alert.explicit_end {
-                read_end(shared, (fingerprint, &mut alert), sender, &rules, now);
-            }
+        let arrival = shared.arrival(&active, now);
+
+        for (fingerprint, mut alert, post) in accepted {
+            let Some(update) = Update::read(shared, fingerprint, &post, &arrival) else {
+                posted.has_stored = true;
+                continue;
+            };
+            alert.times = update.reading.times;
 
             let Some(Admitted { alert, reserved_bytes }) =
                 admission.check(writer, fingerprint, alert)
@@ -89,7 +90,7 @@ pub(in crate::engine) async fn post(
                 continue;
             };
             if shared.admits(&alert.labels, fingerprint, now) {
-                store(shared, writer, (fingerprint, alert), sender, now, keep);
+                update.store(shared, writer, &alert, keep);
                 posted.has_stored = true;
                 if let Some(bytes) = reserved_bytes {
                     shared.tables.alerts.reserve(fingerprint, bytes);
@@ -117,81 +118,60 @@ pub(in crate::engine) async fn post(
     posted
 }
 
-/// Reads a post that looks like a resolution. The post may also report a missed outage, or be
-/// the firing post of a sender whose clock is slow.
-fn read_end(
-    shared: &Shared,
-    (fingerprint, posted): (Fingerprint, &mut Alert),
-    sender: Sender,
-    rules: &IntakeRules,
+/// What a post changes about one alert.
+pub(super) struct Update {
+    fingerprint: Fingerprint,
+    pub(super) reading: Reading,
+    /// The end of the stored alert.
+    former_end: Option<Timestamp>,
     now: Timestamp,
-) {
-    let post = posted.times();
-    let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
-    let clock = stored.map(|stored| slow_clock::read(&post, &stored, now)).unwrap_or_default();
-    posted.continuity.advancing_end = clock.kept;
-
-    if clock.fires_for.is_some() {
-        let name = posted.labels.get("alertname");
-        let lag = time::span(time::since(now, post.ends_at));
-        let detail = format!("The end time of {name:?} was {lag} in the past.");
-        shared.note_loss(LossKind::Expired, "", &detail);
-    }
-
-    if let Some(length) = clock.fires_for.filter(|_| sender == Sender::Evaluator) {
-        posted.ends_at = time::add(now, length.max(rules.resolve_timeout));
-        (posted.timeout, posted.explicit_end) = (true, false);
-    } else {
-        posted.continuity.missed_outage =
-            MissedOutage::after_resolution(&post, sender, stored.as_ref(), now);
-    }
 }
 
-/// Merges an alert with the stored one and writes it; its record outlives it by `keep`.
-pub(in crate::engine) fn store(
-    shared: &Shared,
-    writer: &mut Writer<'_>,
-    (fingerprint, posted): (Fingerprint, Alert),
-    sender: Sender,
-    now: Timestamp,
-    keep: Duration,
-) {
-    let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
-    let alert = match stored {
-        Some(mut stored) => {
-            let post = posted.times();
-            let gap = if sender.begins_anew(&post, &stored, now) {
-                // The former outage has ended at an unknown time after its last post.
-                let ends_at = stored.updated_at.min(post.starts_at).min(now);
-                stored = Times { ends_at, settled: true, ..stored };
-                Some(Gap { expired_at: stored.starts_at, posted_at: now })
-            } else {
-                Gap::before(&post, &stored, || shared.may_lack_posts(&stored), now)
-            };
+impl Update {
+    /// Reads a post against the stored alert. `None` if the post changes nothing.
+    pub(super) fn read(
+        shared: &Shared,
+        fingerprint: Fingerprint,
+        post: &Post,
+        arrival: &Arrival,
+    ) -> Option<Self> {
+        let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
+        let reading = post::read(stored.as_ref(), post, arrival)?;
+        let former_end = stored.map(|stored| stored.ends_at);
 
-            let is_new_period = firing_period::is_new(&stored, &post, || shared.coverage(), now);
-            if is_new_period {
-                silence_edits::end_acknowledgements(shared, writer, fingerprint, now, now);
-            }
-
-            let merged = posted.merged_with(&stored, now);
-            let continuity =
-                Continuity::after_post(&stored, &merged.times(), is_new_period, gap, now);
-            Alert { continuity, ..merged }
-        }
-        None => {
-            // The record of an earlier firing period may have expired before its acknowledgement.
-            let made_before = time::sub(posted.starts_at.min(now), firing_period::GAP);
-            silence_edits::end_acknowledgements(shared, writer, fingerprint, made_before, now);
-            posted
-        }
-    };
-
-    // For readers of events, an alert that ended this long ago is a new one.
-    let forgotten = time::sub(now, shared.options.alerts_gc_interval);
-    if stored.is_none_or(|stored| stored.ends_at < forgotten) {
-        shared.recorder.record(|| event_data::created_event(fingerprint, &alert, now));
+        Some(Self { fingerprint, reading, former_end, now: arrival.now })
     }
-    shared.metrics.stored.inc();
-    shared.tables.alerts.write(writer, fingerprint, &alert, keep);
+
+    /// Applies the effects and writes the alert, which has the times of the reading. Its record
+    /// outlives the alert by `keep`.
+    pub(super) fn store(
+        &self,
+        shared: &Shared,
+        writer: &mut Writer<'_>,
+        alert: &Alert,
+        keep: Duration,
+    ) {
+        let Self { fingerprint, ref reading, former_end, now } = *self;
+
+        if let Some(lag) = reading.lag {
+            let name = alert.labels.get("alertname");
+            let detail = format!("The end time of {name:?} was {} in the past.", time::span(lag));
+            shared.note_loss(LossKind::Expired, "", &detail);
+        }
+        if let Some(before) = reading.ends_acknowledgements_before {
+            silence_edits::end_acknowledgements(shared, writer, fingerprint, before, now);
+        }
+
+        // For readers of events, an alert that ended this long ago is a new one.
+        if former_end < Some(time::sub(now, shared.options.alerts_gc_interval)) {
+            shared.recorder.record(|| event_data::created_event(fingerprint, alert, now));
+        }
+
+        shared.metrics.stored.inc();
+        if reading.is_resend {
+            shared.tables.alerts.write_resend(writer, fingerprint, alert, keep);
+        } else {
+            shared.tables.alerts.write(writer, fingerprint, alert, keep);
+        }
+    }
 }

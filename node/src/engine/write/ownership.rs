@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_cluster::{Durability, Writer};
+use tocsin_core::alert::Times;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{Edit, InvalidSilence, Silence, SilenceInput, State};
@@ -155,22 +156,25 @@ impl Shared {
     }
 }
 
-/// Ends the acknowledgements of alerts whose firing period is over. Such an alert may have left its
-/// groups, so no flush does this.
+/// Ends the acknowledgements of alerts whose firing period is over, or whose relapse has lasted.
+/// Such an alert may have left its groups and may not be posted again, so no flush or post does this.
 pub(in crate::engine) fn end_outlived(shared: &Arc<Shared>) {
     let (now, coverage) = (shared.clock.now(), shared.coverage());
     let mut outlived = shared.tables.silences.active_acknowledgements(now);
-    outlived.retain(|(alert, _)| {
-        let times = shared.tables.alerts.with(*alert, |alert| alert.times());
+    outlived.retain(|(alert, _, changed_at)| {
+        let is_outlived = |times: Times| {
+            firing_period::is_over(&times, &coverage, now)
+                || Some(*changed_at) <= firing_period::lasting_relapse(&times, now)
+        };
 
-        times.is_some_and(|times| firing_period::is_over(&times, &coverage, now))
+        shared.tables.alerts.with(*alert, |alert| alert.times()).is_some_and(is_outlived)
             && shared.cluster.rank(&alert.0.to_be_bytes()).is_owner()
     });
     if outlived.is_empty() || !shared.cluster.is_caught_up() {
         return;
     }
 
-    let ids = Vec::from_iter(outlived.into_iter().map(|(_, id)| id));
+    let ids = Vec::from_iter(outlived.into_iter().map(|(_, id, _)| id));
     let owner = Arc::clone(shared);
     shared.tasks.spawn(async move {
         if let Err(error) = silence_edits::expire(&owner, &Actor::node(), &ids).await {

@@ -379,17 +379,16 @@ pub(in crate::engine) async fn expire(
     is_any_known.then_some(written).ok_or(SilenceError::NotFound)
 }
 
-/// Ends the acknowledgements of an alert's earlier firing period, in the write that begins the next
-/// one.
+/// Ends the acknowledgements of an alert's earlier outages, in the write of a post.
 pub(super) fn end_acknowledgements(
     shared: &Shared,
     writer: &mut Writer<'_>,
     alert: Fingerprint,
-    made_before: Timestamp,
+    changed_before: Timestamp,
     now: Timestamp,
 ) {
     let all = shared.tables.silences.acknowledgements(alert);
-    let outdated = all.iter().filter(|silence| silence.starts_at <= made_before);
+    let outdated = all.iter().filter(|silence| silence.updated_at <= changed_before);
 
     for ended in outdated.filter_map(|silence| silence.expired(now)) {
         writer.put(silences::draft(&ended, ended.expires_at(shared.options.data_retention), true));

@@ -23,6 +23,9 @@ const INHIBITION_HOLD: Ms = 2 * MINUTE;
 /// An alert that has been resolved for this long begins a new firing period.
 const FIRING_PERIOD_GAP: Ms = 15 * MINUTE;
 
+/// An alert that has returned ends its acknowledgements when it has fired for this long.
+const RELAPSE: Ms = 15 * MINUTE;
+
 /// The times at which each state is certain or, where the name says so, possible.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AlertFacts {
@@ -140,6 +143,15 @@ fn latest_firing_period_end(facts: &AlertFacts, at: Ms) -> Ms {
     in_gap.map(|report| report.ends_at + FIRING_PERIOD_GAP).fold(end, Ms::max)
 }
 
+/// The earliest time at which an outage that began after `at` may have lasted for [`RELAPSE`].
+fn earliest_relapse(facts: &AlertFacts, at: Ms) -> Ms {
+    let later = facts.reports.iter().filter(|one| !one.is_resolution() && one.starts_at > at);
+    let arrivals = later.map(|report| report.exchange.at);
+
+    let mut lasting = arrivals.filter(|at| !facts.resolved.touches(*at, at + RELAPSE));
+    lasting.next().map_or(NEVER, |at| at + RELAPSE)
+}
+
 pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) -> Vec<AlertFacts> {
     let mut posts = vec![Vec::new(); scenario.alerts.len()];
     for (index, post) in scenario.posts.iter().enumerate() {
@@ -181,25 +193,50 @@ impl Report {
     pub(super) fn is_resolution(&self) -> bool {
         self.ends_at <= self.exchange.at
     }
+
+    /// Whether this resolution may be old news beside a firing post: its outage began earlier, or
+    /// an equal or later end was posted before.
+    fn may_be_outdated_by(&self, firing: &Self, reports: &[Self], faults: &ClusterFaults) -> bool {
+        let is_covered = |other: &Self| {
+            other.is_resolution()
+                && other.exchange.at <= firing.exchange.at + faults.margin
+                && other.ends_at >= self.ends_at
+        };
+
+        self.is_from_prometheus
+            && self.is_resolution()
+            && !firing.is_resolution()
+            && (self.starts_at < firing.starts_at || reports.iter().any(is_covered))
+    }
 }
 
 /// Each post holds until the next one that is certain to replace it. `flush`: the longest time
 /// until a flush notices an expiry.
 fn by_posts(reports: &[Report], faults: &ClusterFaults, flush: Ms) -> AlertFacts {
-    let replaced_at = |after: Ms| {
+    let replaced_at = |report: Option<&Report>| {
+        let after = report.map_or(-NEVER, |report| report.exchange.at);
+        let is_news = |next: &&Report| {
+            report.is_none_or(|report| !next.may_be_outdated_by(report, reports, faults))
+        };
         // To a clock that is behind, a fresh resolution ends in the future, and changes nothing.
         let replaces = |Report { exchange, ends_at, .. }: &&Report| {
             exchange.at > after + faults.margin && (ends_at - exchange.at).abs() >= faults.skew
         };
-        reports.iter().filter(replaces).find_map(|next| next.exchange.confirmed_at).unwrap_or(NEVER)
+        reports
+            .iter()
+            .filter(replaces)
+            .filter(is_news)
+            .find_map(|next| next.exchange.confirmed_at)
+            .unwrap_or(NEVER)
     };
 
     let mut reported = Vec::new();
     let mut held = Vec::new();
     let mut may_be_resolved = Vec::new();
-    may_be_resolved.push(-NEVER..replaced_at(-NEVER));
-    for &Report { exchange: Exchange { at, .. }, ends_at, .. } in reports {
-        let until = replaced_at(at);
+    may_be_resolved.push(-NEVER..replaced_at(None));
+    for report in reports {
+        let Report { exchange: Exchange { at, .. }, ends_at, .. } = *report;
+        let until = replaced_at(Some(report));
         // A node that is cut off sees the expiry of a post that the other nodes have replaced.
         let stale_until = faults.divergent.around(until).map_or(until, |stale| stale.end);
         may_be_resolved.push(at.max(ends_at - faults.skew)..until);
@@ -238,7 +275,13 @@ fn on_node(reports: &[Report], node: usize, fires: bool, faults: &ClusterFaults)
         if fires { remaining > faults.skew } else { remaining <= -faults.skew }
     };
 
+    let may_be_outdated = |report: &Report| {
+        let mut earlier = reports.iter().filter(|one| one.exchange.at <= report.exchange.at);
+        earlier.any(|one| report.may_be_outdated_by(one, reports, faults))
+    };
+
     let own = reports.iter().filter(|one| one.exchange.node == node && says(one, fires));
+    let own = own.filter(|one| !may_be_outdated(one));
     let spans = own.filter_map(|report| {
         let later =
             reports.iter().filter(|one| one.exchange.at + faults.margin >= report.exchange.at);
@@ -296,6 +339,7 @@ fn add_silences(
         if silence.target == Target::Acknowledge(alert) {
             latest_end = latest_end.min(latest_firing_period_end(facts, created.at));
             earliest_end = earliest_end.min(firing_period_end(&facts.firing.not(), created.at));
+            earliest_end = earliest_end.min(earliest_relapse(facts, created.at));
             facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
 

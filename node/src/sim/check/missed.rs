@@ -15,6 +15,8 @@ use crate::sim::trace::{Exchange, Request};
 const SOURCE_WAIT: Ms = 90 * SECOND;
 /// A node judges a resent resolution within this time.
 const VERDICT: Ms = 2 * SECOND;
+/// A first post is late if it arrives this long after its start.
+const LATE: Ms = 2 * SECOND;
 /// Equal posts that are closer together are copies of one post.
 const RESEND_MIN: Ms = SECOND;
 
@@ -118,7 +120,12 @@ impl Stream<'_> {
         let margin = self.cluster.margin;
 
         let may_be_owed = |outage: &Outage| {
-            let Some(resent) = outage.posts.get(1) else { return false };
+            // An outage whose first post was late needs no resend of its resolution.
+            let first_post = facts.reports.iter().find(|one| one.starts_at == outage.during.start);
+            let was_late = first_post.is_some_and(|one| {
+                !one.is_resolution() && one.exchange.at + self.cluster.skew > one.starts_at + LATE
+            });
+            let Some(resent) = outage.posts.get(usize::from(!was_late)) else { return false };
             let is_told = |other: &&Request| {
                 other.firing.contains(&alert)
                     && self.delivery.rendered_from(other.at) > outage.during.start + margin

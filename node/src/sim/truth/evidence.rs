@@ -26,6 +26,11 @@ pub(super) fn of(episode: &Episode, world: &World) -> Outage {
         let losses = losses_of_sight(episode, replica, world, sight);
         outage.doubts.extend(losses.map(|at| at..at + sight + replica.resend_interval()));
 
+        // Only the slow replica may have evaluated a short outage, which its resend then shows.
+        if replica.clock_lag > 0 && outage.during.end <= outage.known_at {
+            outage.over_at += replica.resend_interval();
+        }
+
         // A replica may have had the last word, and has then forgotten to resolve the alert.
         if !replica.down.is_empty() && (outage.during.end - replica.down.start).abs() <= sight {
             outage.over_at = outage.over_at.max(expiry(replica));

@@ -117,7 +117,8 @@ impl Judge {
     }
 
     /// Each page needs an outage of its own. Even an outage shorter than `group_wait` will do,
-    /// because it may have shared the wait of another.
+    /// because it may have shared the wait of another. So will one that began in the last interval
+    /// of the former incident, because no message need have listed it.
     fn false_pages(&self) -> Vec<(Mistake, Ms)> {
         let mut unpaged = Vec::from_iter(&self.outages);
         unpaged.sort_by_key(|outage| outage.over_at);
@@ -127,7 +128,8 @@ impl Judge {
         for (incident, last_close) in self.incidents.iter().zip(closes) {
             let page = incident.opened_at;
             let is_recent = |one: &Outage| self.may_page(one).contains(&page);
-            let is_news = |one: &&Outage| last_close <= self.delivered(one.known_at);
+            let is_news =
+                |one: &&Outage| last_close <= self.delivered(one.known_at) + self.group_interval;
             let is_back = |one: &Outage| is_recent(one) && self.is_in_doubt(one, last_close);
 
             if self.outages.iter().any(is_back) {

@@ -2,7 +2,7 @@
 
 use super::floor::{firing, pager, resolved};
 use super::*;
-use crate::firing_period::Gap;
+use crate::continuity::Gap;
 
 fn muted(member: MemberState, cause: MuteCause) -> MemberState {
     MemberState { mute: Some(cause), ..member }

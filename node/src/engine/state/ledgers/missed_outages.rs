@@ -1,4 +1,4 @@
-//! The verdict on outages that have arrived only as a resolution: would they have been notified if
+//! The verdict on outages whose firing posts were lost or late: would they have been notified if
 //! their posts had arrived on time?
 //!
 //! Every node judges every such outage, as every node flushes every group. The ledgers owe an
@@ -10,8 +10,9 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::{AlertHash, Fingerprint};
-use tocsin_core::missed_outage::{MissedOutage, Stage};
+use tocsin_core::missed_outage::{LATE_AFTER, MissedOutage, Stage};
 use tocsin_core::mute::last_opened;
+use tocsin_core::replicas::Origin;
 use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::{firing_period, time};
 
@@ -29,15 +30,18 @@ const JUDGED_TOGETHER: usize = 4096;
 struct Candidate {
     alert: Fingerprint,
     hash: AlertHash,
-    name: Box<str>,
+    rule: Rule,
     outage: MissedOutage,
     span: RangeInclusive<Timestamp>,
     may_be_inhibited: bool,
-    /// A post with these labels has arrived before the outage's end, so the labels are not new.
-    was_known: bool,
+    /// If another alert of the rule has arrived before this time, the labels are only new.
+    relabelled_before: Option<Timestamp>,
     /// The groups that may still be owed a catch-up, each by its route and key.
     groups: Vec<(RouteIndex, String)>,
 }
+
+/// The alerts that one rule has begun at one moment: their evaluator, name and start.
+type Rule = (Origin, Box<str>, Timestamp);
 
 /// The flushes of a group that has been notified of a lasting alert.
 #[derive(Clone, Copy)]
@@ -47,7 +51,7 @@ struct Pace {
 }
 
 impl Shared {
-    /// Owes the catch-ups of the outages whose resolutions have been resent.
+    /// Owes the catch-ups of the outages whose ends are confirmed.
     pub(in crate::engine) fn judge_missed_outages(&self, now: Timestamp) {
         if !self.cluster.is_caught_up() {
             return;
@@ -101,7 +105,7 @@ impl Shared {
         now: Timestamp,
     ) -> Option<Candidate> {
         let times = alert.times();
-        let outage = times.continuity.missed_outage.filter(|one| one.stage == Stage::Resent)?;
+        let outage = times.continuity.missed_outage.filter(|one| one.stage == Stage::Confirmed)?;
         let span = outage.span(&times);
         let name = alert.label("alertname");
 
@@ -112,12 +116,18 @@ impl Shared {
             may_notify.then(|| (index, route.group_key_of(alert)))
         };
 
+        let first_post = firing_period::began_at(&times);
+        let relabelled_before = match outage.was_late {
+            true => Some(time::sub(first_post, LATE_AFTER)),
+            false => Some(*span.end()).filter(|end| *end <= first_post),
+        };
+
         Some(Candidate {
             alert: alert.fingerprint(),
             hash: alert.hash_xx(),
-            name: name.into(),
+            rule: (alert.origin(), name.into(), *span.start()),
             outage,
-            was_known: firing_period::began_at(&times) < *span.end(),
+            relabelled_before,
             span,
             may_be_inhibited: alert.is_inhibition_target(),
             groups: active.routes().matching(alert).into_iter().filter_map(group).collect(),
@@ -128,13 +138,16 @@ impl Shared {
     fn keep_notifying_groups(&self, active: &ActiveConfig, candidates: &mut [Candidate]) {
         let mut paces = HashMap::new();
 
-        for Candidate { alert, span, groups, .. } in candidates {
+        for Candidate { alert, outage, span, groups, .. } in candidates {
             groups.retain(|(index, key)| {
                 let Some(route) = active.routes().get(*index) else { return false };
                 let find_pace = || self.pace(active, *index, route, key);
                 let pace = *paces.entry((*index, key.clone())).or_insert_with(find_pace);
 
                 let is_notified = |alert: AlertRef<'_>| {
+                    if outage.was_late && !has_escaped_flushes(route, &alert, outage, pace) {
+                        return false;
+                    }
                     self.flushes_of(active, route, &alert, span, pace).any(|tick| {
                         !self.was_muted(active, route, &alert, tick) && !alert.was_inhibited(tick)
                     })
@@ -195,8 +208,8 @@ impl Shared {
         Some(Pace { since: since?, last_tick })
     }
 
-    /// A rule's alerts with one start are posted together. If one of them has arrived while an
-    /// outage lasted, that outage has not been missed, but has got other labels since.
+    /// An evaluator posts a rule's alerts with one start together. If one of them has arrived while
+    /// an outage was unknown, that outage has not been missed, but has got other labels since.
     fn exclude_relabelled(&self, candidates: &mut [Candidate]) {
         let open = candidates.iter().filter(|one| !one.groups.is_empty());
         let starts = HashSet::<_>::from_iter(open.map(|one| *one.span.start()));
@@ -204,23 +217,40 @@ impl Shared {
             return;
         }
 
-        let mut arrivals = HashMap::<(Box<str>, Timestamp), Timestamp>::new();
+        let mut arrivals = HashMap::<Rule, Timestamp>::new();
         self.tables.alerts.scan(|alert| {
             let times = alert.times();
 
             if times.continuity.missed_outage.is_none() && starts.contains(&times.starts_at) {
-                let rule = (alert.label("alertname").into(), times.starts_at);
+                let rule = (alert.origin(), alert.label("alertname").into(), times.starts_at);
                 let first = arrivals.entry(rule).or_insert(times.received_at);
                 *first = times.received_at.min(*first);
             }
         });
 
-        for Candidate { name, span, groups, .. } in
-            candidates.iter_mut().filter(|one| !one.was_known)
-        {
-            if arrivals.get(&(name.clone(), *span.start())).is_some_and(|at| at < span.end()) {
+        for Candidate { rule, relabelled_before, groups, .. } in candidates {
+            if arrivals.get(&*rule).is_some_and(|at| Some(*at) < *relabelled_before) {
                 groups.clear();
             }
         }
     }
+}
+
+/// Whether an outage has clearly outlasted `group_wait`, and has ended before the first flush after
+/// its late post.
+fn has_escaped_flushes(
+    route: &Route,
+    alert: &AlertRef<'_>,
+    outage: &MissedOutage,
+    pace: Option<Pace>,
+) -> bool {
+    let received_at = alert.times().received_at;
+    let first_flush = match pace.filter(|pace| pace.since <= received_at) {
+        Some(pace) => time::first_in_step(pace.last_tick, route.group_interval, received_at),
+        None => time::add(received_at, route.group_wait),
+    };
+    let was_over = outage.ends_at.at_face_value() <= received_at;
+
+    outage.ends_at.since(outage.starts_at) >= route.group_wait.saturating_add(LATE_AFTER)
+        && (was_over || outage.arrived_at.get() <= first_flush)
 }

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -23,6 +24,7 @@ use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
 use tocsin_core::missed_outage::{MissedOutage, Stage};
+use tocsin_core::post::{self, Version};
 use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
@@ -255,14 +257,15 @@ impl AlertTable {
         });
     }
 
-    /// Gives a stored alert a later end. Any other write since wins, also one that has not arrived here.
-    pub(in crate::engine) fn prolong(
+    /// As [`AlertTable::write`], for a post without news. Any other write since the stored record
+    /// wins, also one that has not arrived here.
+    pub(in crate::engine) fn write_resend(
         &self,
         writer: &mut Writer<'_>,
+        fingerprint: Fingerprint,
         alert: &Alert,
         keep: Duration,
     ) {
-        let fingerprint = alert.labels.fingerprint();
         let known = self.with(fingerprint, |stored| stored.stamp());
         writer.put_after(draft(fingerprint, alert, keep), known);
     }
@@ -296,8 +299,8 @@ impl AlertTable {
     ) {
         let changed = self.with(alert, |stored| {
             let mut parts = stored.parts();
-            let kept = parts.times.continuity.missed_outage.as_mut();
-            kept.filter(|kept| **kept == outage)?.stage = stage;
+            let kept = &mut parts.times.continuity.missed_outage;
+            *kept = kept.filter(|kept| *kept == outage)?.judged(stage);
 
             let draft = Draft {
                 kind: kind::ALERT,
@@ -422,6 +425,25 @@ impl Table for AlertTable {
         Ok(())
     }
 
+    /// See [`post::reconcile`].
+    fn join(&self, record: &Record) -> Option<Bytes> {
+        let other_times = alert_body::times_of(&record.body)?;
+        let reconcile = |stored: AlertRef<'_>| {
+            let (own_version, (version, times)) = match stored.stamp() < record.stamp {
+                true => (Version::Earlier, post::reconcile(&other_times, &stored.times())?),
+                false => (Version::Later, post::reconcile(&stored.times(), &other_times)?),
+            };
+            if version == own_version {
+                return Some(AlertParts { times, ..stored.parts() }.encode());
+            }
+
+            let other = AlertParts { times, ..AlertParts::decode(&record.body).ok()? };
+            Some(other.iterated().encode())
+        };
+
+        self.with(fingerprint(&record.key).ok()?, reconcile)?
+    }
+
     fn read(&self, key: &[u8]) -> Option<Record> {
         self.slots.lock().record(fingerprint(key).ok()?)
     }
@@ -472,7 +494,7 @@ fn fingerprint(key: &[u8]) -> Result<Fingerprint, Malformed> {
 }
 
 fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
-    let expires_at = time::add(alert.ends_at.max(alert.updated_at), keep);
+    let expires_at = time::add(alert.times.ends_at.max(alert.times.updated_at), keep);
     Draft {
         kind: kind::ALERT,
         key: body::copy(&fingerprint.0.to_be_bytes()),
@@ -486,6 +508,7 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
 mod tests {
     use super::*;
     use crate::engine::Tables;
+    use tocsin_core::alert::EndKind;
     use tocsin_core::label::Labels;
     use tocsin_core::matcher::{Mode, parse_matchers};
     use tocsin_core::resolution::IngestCoverage;
@@ -503,15 +526,19 @@ mod tests {
             labels: Labels::new(labels.iter().copied()),
             annotations: Labels::new([("summary", "it is down")]),
             generator_url: "http://p/graph".into(),
-            starts_at: at(0),
-            ends_at: at(ends),
-            updated_at: at(1),
-            received_at: at(1),
-            continuity: tocsin_core::firing_period::Continuity::default(),
-            timeout: false,
-            explicit_end: false,
-            offsets: Offsets { start: Offset::of_minutes(120), end: Offset::of_minutes(-210) },
+            times: Times {
+                offsets: Offsets { start: Offset::of_minutes(120), end: Offset::of_minutes(-210) },
+                ..Times::new(at(0), at(ends), EndKind::ValidUntil, at(1))
+            },
         }
+    }
+
+    fn ending(alert: &Alert, ends: i64, end_kind: EndKind) -> Alert {
+        Alert { times: Times { ends_at: at(ends), end_kind, ..alert.times }, ..alert.clone() }
+    }
+
+    fn prolonged(alert: &Alert, ends: i64) -> Alert {
+        ending(alert, ends, EndKind::ValidUntil)
     }
 
     fn in_groups(new_groups: u16) -> Placement {
@@ -571,7 +598,7 @@ mod tests {
                 Labels::new(seen.labels()) == down.labels,
                 Labels::new(seen.annotations()) == down.annotations,
                 seen.generator_url() == "http://p/graph",
-                seen.times() == down.times(),
+                seen.times() == down.times,
             )
         });
         assert_eq!(seen, Some((true, true, true, true)));
@@ -582,18 +609,18 @@ mod tests {
         let mut table = Fixture::new();
         let down = alert(&[("alertname", "Down")], 300);
         let fingerprint = table.put(&down);
-        table.put(&Alert { ends_at: at(310), ..down.clone() });
+        table.put(&prolonged(&down, 310));
         assert_eq!(table.changed(), [fingerprint], "two changes are one entry");
-        table.put(&Alert { ends_at: at(320), ..down.clone() });
+        table.put(&prolonged(&down, 320));
         assert_eq!(table.changed(), []);
         let text = Labels::new([("summary", "it is still down")]);
-        table.put(&Alert { ends_at: at(330), annotations: text, ..down.clone() });
+        table.put(&Alert { annotations: text, ..prolonged(&down, 330) });
         assert_eq!(table.changed(), [fingerprint]);
-        table.put(&Alert { ends_at: at(5), explicit_end: true, ..down.clone() });
+        table.put(&ending(&down, 5, EndKind::RESOLVED));
         assert_eq!(table.changed(), [fingerprint]);
         let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen));
-        table.put(&Alert { ends_at: at(340), ..down });
+        table.put(&prolonged(&down, 340));
         assert_eq!(table.changed(), [fingerprint], "a group no longer holds it");
     }
 
@@ -603,7 +630,7 @@ mod tests {
         let down = alert(&[("alertname", "Down")], 300);
         let fingerprint = table.put(&down);
         let seen = table.end(fingerprint);
-        table.put(&Alert { ends_at: at(310), ..down });
+        table.put(&prolonged(&down, 310));
         assert!(!table.alerts.ungroup(fingerprint, seen));
         let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen));
@@ -623,7 +650,7 @@ mod tests {
         table.alerts.settle_ends(&[fingerprint], |_| true);
         assert!(is_settled(&table));
         let seen = table.end(fingerprint);
-        table.put(&Alert { ends_at: at(310), ..down });
+        table.put(&prolonged(&down, 310));
         assert!(!is_settled(&table));
         assert!(!table.alerts.ungroup(fingerprint, seen) && !is_settled(&table));
         let seen = table.end(fingerprint);
@@ -747,7 +774,7 @@ mod tests {
         alerts.slots.lock().next_inhibitor = Some(Inhibitor::new(vec![rule]));
         assert!(alerts.slots.lock().fill_next_inhibitor(0).is_none());
 
-        table.put(&Alert { explicit_end: true, ..source("ends", 50) });
+        table.put(&ending(&source("ends", 300), 50, EndKind::RESOLVED));
         alerts.remove(&expires.0.to_be_bytes());
         let comes = table.put(&source("comes", 300));
         assert_eq!(sources(), [None; 4], "the old rules hold");

@@ -2,12 +2,13 @@
 
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
-use tocsin_core::alert::Times;
+use tocsin_core::alert::{EndKind, Times};
 use tocsin_core::consumer::AlertSize;
-use tocsin_core::firing_period::Continuity;
+use tocsin_core::continuity::Continuity;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{AlertHash, Fingerprint, Lookup, hash_xx};
 use tocsin_core::missed_outage::{MissedOutage, Stage};
+use tocsin_core::replicas::Origin;
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time::{Offsets, PackedTime};
 
@@ -25,6 +26,7 @@ pub(super) struct Slot {
     pub(super) expires_at_ms: i64,
     starts_at: PackedTime,
     ends_at: PackedTime,
+    end_kind: EndKind,
     updated_at: PackedTime,
     received_at: PackedTime,
     /// Few alerts have one.
@@ -49,6 +51,7 @@ impl Slot {
             expires_at_ms: 0,
             starts_at: PackedTime::default(),
             ends_at: PackedTime::default(),
+            end_kind: EndKind::ValidUntil,
             updated_at: PackedTime::default(),
             received_at: PackedTime::default(),
             continuity: None,
@@ -86,8 +89,7 @@ impl Slot {
             updated_at: self.updated_at.get(),
             received_at: self.received_at.get(),
             continuity: self.continuity.as_deref().copied().unwrap_or_default(),
-            timeout: self.flags & TIMEOUT != 0,
-            explicit_end: self.flags & EXPLICIT_END != 0,
+            end_kind: self.end_kind,
             settled: self.flags & SETTLED != 0,
             offsets: self.offsets,
         }
@@ -105,18 +107,13 @@ impl Slot {
     pub(super) fn set(&mut self, alert: &Times) {
         self.starts_at = alert.starts_at.into();
         self.ends_at = alert.ends_at.into();
+        self.end_kind = alert.end_kind;
         self.updated_at = alert.updated_at.into();
         self.received_at = alert.received_at.into();
         self.continuity =
             (alert.continuity != Continuity::default()).then(|| Box::new(alert.continuity));
         self.offsets = alert.offsets;
         self.flags = self.flags & (CHANGED | GROUPED) | LIVE;
-        if alert.timeout {
-            self.flags |= TIMEOUT;
-        }
-        if alert.explicit_end {
-            self.flags |= EXPLICIT_END;
-        }
         if alert.settled {
             self.flags |= SETTLED;
         }
@@ -133,8 +130,8 @@ impl Slot {
     pub(super) fn is_prolonged_by(&self, alert: &Times) -> bool {
         self.is_live()
             && self.flags & GROUPED != 0
-            && !alert.explicit_end
-            && self.flags & EXPLICIT_END == 0
+            && !alert.is_resolved()
+            && !matches!(self.end_kind, EndKind::Resolved { .. })
             && self.starts_at == alert.starts_at.into()
             && self.ends_at.get() <= alert.ends_at
             // Past its end, it would be a new firing period.
@@ -144,16 +141,12 @@ impl Slot {
 
 /// There is a record.
 pub(super) const LIVE: u8 = 1;
-/// The end was computed from the resolve timeout.
-pub(super) const TIMEOUT: u8 = 2;
-/// The sender said that the alert is resolved.
-pub(super) const EXPLICIT_END: u8 = 4;
 /// The alert is on the list of changed ones.
-pub(super) const CHANGED: u8 = 8;
+pub(super) const CHANGED: u8 = 2;
 /// Every group that the alert belongs to holds it.
-pub(super) const GROUPED: u8 = 16;
+pub(super) const GROUPED: u8 = 4;
 /// See [`Times::settled`].
-pub(super) const SETTLED: u8 = 32;
+pub(super) const SETTLED: u8 = 8;
 
 /// An alert of the table, for as long as the table is locked.
 #[derive(Clone, Copy)]
@@ -231,6 +224,11 @@ impl<'a> AlertRef<'a> {
             Some(("", url)) => url,
             _ => "",
         }
+    }
+
+    /// The sender that has posted it last, together with that sender's replicas.
+    pub(in crate::engine) fn origin(&self) -> Origin {
+        self.table.replicas.origin(self.generator_url())
     }
 
     /// When it starts, ends and was posted.
@@ -321,6 +319,6 @@ mod tests {
 
     #[test]
     fn a_slot_is_small() {
-        assert!(size_of::<Slot>() <= 112, "{} bytes", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 120, "{} bytes", size_of::<Slot>());
     }
 }

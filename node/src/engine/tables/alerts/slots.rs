@@ -13,6 +13,7 @@ use tocsin_core::alert::{NameLimit, Times};
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::missed_outage::Stage;
+use tocsin_core::replicas::Replicas;
 
 use super::quotas::AlertQuotas;
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
@@ -51,6 +52,7 @@ pub(super) struct AlertSlots {
     pub(super) next_inhibitor: Option<Inhibitor>,
     pub(super) limit: NameLimit,
     pub(super) quotas: AlertQuotas,
+    pub(super) replicas: Replicas,
     /// Places of the alerts to be put into groups, oldest first.
     changed: VecDeque<u32>,
     /// Alerts whose records have expired, until [`AlertSlots::take_expired`].
@@ -74,6 +76,7 @@ impl AlertSlots {
             next_inhibitor: None,
             limit: NameLimit::default(),
             quotas: AlertQuotas::default(),
+            replicas: Replicas::default(),
             changed: VecDeque::new(),
             expired: Vec::new(),
             missed_outages: BTreeSet::new(),
@@ -182,6 +185,10 @@ impl AlertSlots {
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
         let same_texts = known.is_none() || self.pairs.equal(slot.rest(), rest.clone());
         if !same_texts {
+            if let Some(("", former_url)) = self.pairs.iter(slot.rest()).next() {
+                self.replicas.note(former_url, generator_url);
+            }
+
             let texts = Joined::new(slot.labels(), &self.pairs.pack(rest));
             self.pairs.release(slot.rest());
             slot.texts = texts;
@@ -220,7 +227,7 @@ impl AlertSlots {
         slot.stamp = record.stamp;
         slot.expires_at_ms = record.expires_at_ms;
         slot.set(times);
-        if slot.missed_outage().is_some_and(|outage| outage.stage == Stage::Resent) {
+        if slot.missed_outage().is_some_and(|outage| outage.stage == Stage::Confirmed) {
             self.missed_outages.insert((Timestamp::MIN, slot.fingerprint));
         }
         self.version += u64::from(!only_prolonged);
