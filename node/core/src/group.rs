@@ -494,6 +494,24 @@ impl Groups {
         }
     }
 
+    /// The groups with this key and receiver that have found an active alert at that tick, and have
+    /// had no flush since.
+    pub fn active_at(
+        &self,
+        key: &str,
+        receiver: &str,
+        tick: Timestamp,
+    ) -> impl Iterator<Item = &Group> {
+        self.twins(key, receiver).filter(move |group| {
+            let (Some(route), Some(last)) = (self.routes.get(group.route), group.last_tick())
+            else {
+                return false;
+            };
+
+            group.is_active() && is_same_tick(last, tick, route.group_interval)
+        })
+    }
+
     /// Changes the timer of a group, unless that is gone, and its place among the due times with it.
     fn retime(&mut self, id: GroupId, change: impl FnOnce(&mut Timer, &Route)) {
         let Some(Group { timer, route, .. }) = self.groups.get_mut(&id).map(Box::as_mut) else {

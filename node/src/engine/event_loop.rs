@@ -393,7 +393,9 @@ impl Engine {
         let active = self.shared.active.load_full();
         let mut stale = BTreeSet::new();
         for group_key in self.shared.tables.ledgers.take_changed() {
-            if self.shared.dispatch.follow_ledgers(&group_key, &self.grouping(&active)) {
+            let followed = self.shared.dispatch.follow_ledgers(&group_key, &self.grouping(&active));
+            self.shared.wake(&followed.quiet);
+            if followed.needs_correction {
                 stale.insert(Arc::clone(&group_key));
             }
             self.peer_progressed(&group_key);

@@ -3,7 +3,7 @@
 
 use super::{Failure, Ledger, Moment};
 use crate::nflog::Reason;
-use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Urgency};
+use crate::notification::{Content, GroupState, MemberState, MuteCause, Policy, Scope, Urgency};
 
 impl Ledger {
     /// Notes a message that may have arrived.
@@ -60,11 +60,17 @@ impl Ledger {
             return None;
         }
 
-        // An alert that fires again is listed too: its previous episode is over.
+        // An alert that fires again is listed too: its previous episode is over. A muted alert may
+        // instead have fired all along, and is then still known, or acknowledged.
+        let has_ended = |member: &MemberState| match member.mute {
+            _ if member.ends_at().is_some() => true,
+            Some(MuteCause::Silenced | MuteCause::Inhibited) => !self.knows(member.hash),
+            mute => mute.is_none(),
+        };
         let resolved = group.hashes(|member| {
             self.opened_at(member.hash) == self.catch_up_at
                 && self.is_open(member.hash)
-                && (member.ends_at().is_some() || member.mute.is_none())
+                && has_ended(member)
         });
 
         (!resolved.is_empty()).then(|| Content {

@@ -132,6 +132,14 @@ impl Ledger {
         may_be_closed || !self.rows.keys().any(|hash| self.is_in_incident(*hash))
     }
 
+    /// The tick of the last confirmed message, if that has closed the incident and nothing is owed.
+    #[must_use]
+    pub fn closing_tick(&self) -> Option<Timestamp> {
+        let keeps_open = |hash: &AlertHash| self.may_be_in_incident(*hash) || self.owes(*hash);
+
+        Some(self.sent.as_ref()?.tick).filter(|_| !self.rows.keys().any(keeps_open))
+    }
+
     /// The moment of the last confirmed message.
     #[must_use]
     pub fn confirmed_at(&self) -> Moment {

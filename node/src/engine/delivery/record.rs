@@ -188,6 +188,7 @@ impl AttemptTask {
             listed.contains(&member.hash)
                 || (member.is_resolved() && !view.ledger.needs(member.hash))
         });
+        let has_closed_incident = content.firing.is_empty();
         let entry =
             Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
 
@@ -195,6 +196,11 @@ impl AttemptTask {
             view.write(shared, route, writer);
             shared.tables.log.write(writer, &view.key, entry, shared.log_expiry(route), moment);
             shared.tables.history.write(writer, &view.key, history);
+
+            // The group's timer follows the incident, as on the peers.
+            if has_closed_incident {
+                shared.tables.ledgers.announce(Arc::clone(&batch.key));
+            }
         });
         write.await;
         self.wake_fallback();

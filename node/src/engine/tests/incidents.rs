@@ -1,9 +1,11 @@
 //! An incident that stays open must not swallow the next outage, and no outage goes unmentioned.
 
+use tocsin_core::matcher::MatchOp;
 use tocsin_core::sender::Sender;
+use tocsin_core::silence::{RawMatcher, SilenceInput};
 
 use super::outages::acknowledge;
-use super::world::{TestNode, World, epoch, hms, post_from};
+use super::world::{TestNode, World, at, epoch, hms, post_from};
 
 /// Groups are due at second 30, and then each minute.
 const CONFIG: &str = "
@@ -162,4 +164,53 @@ async fn an_outage_between_two_flushes_is_listed_once_while_it_flaps() {
     }
     let expected = ["90 /a: firing Down/a Down/b!", "1650 /a: firing Down/a Down/b!"];
     assert_eq!(world.heard(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_catch_up_the_next_alert_pages_as_in_a_new_group_on_every_node() {
+    for (has_muted_alert, survivor) in [(false, 0), (false, 1), (true, 0), (true, 1)] {
+        let world = World::new().await;
+        world.configure(
+            "route: {receiver: pager, group_by: [team]}\n\
+             receivers: [{name: pager, webhook_configs: [url: URL/a]}]",
+        );
+        let one = world.member("one", &[]).await;
+        let two = world.member("two", &[&one]).await;
+        if has_muted_alert {
+            one.silence("Muted", hms(1, 0, 0)).await;
+            one.fire(&["Muted"]).await;
+        }
+
+        world.sink.refuse_connections(true);
+        one.fire(&["Down/a"]).await;
+        world.run(&[&one, &two], hms(0, 0, 32)).await;
+        one.resolve(&["Down/a"]).await;
+        world.sink.refuse_connections(false);
+        world.run(&[&one, &two], hms(0, 0, 28)).await;
+        assert_eq!(heard(&world).len(), 2, "the catch-up and its close");
+
+        let [node, other] = if survivor == 0 { [one, two] } else { [two, one] };
+        other.kill().await;
+        world.until_members(&[&node], |node| node.view().live == 1).await;
+        node.fire(&["Down/b"]).await;
+        world.run_by_seconds(&[&node], 60).await;
+        assert_eq!(heard(&world), ["90 firing Down/b"], "{has_muted_alert} {survivor}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_has_expired_and_returned_muted_does_not_swallow_the_next_page() {
+    let (world, node) = notified(50).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    let matcher = RawMatcher { name: "instance".into(), op: MatchOp::Equal, value: "a".into() };
+    let matcher_sets = vec![vec![matcher]];
+    let silence = SilenceInput { matcher_sets, ends_at: Some(at(9000)), ..Default::default() };
+    node.handle.set_silence(silence).await.unwrap();
+    post_from(&node, Sender::Script, "Down/a", 100, Some(9000)).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    post_from(&node, Sender::Script, "Down/b", 160, Some(9000)).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    assert_eq!(heard(&world), ["190 resolved Down/a!", "190 firing Down/b"]);
 }

@@ -59,6 +59,14 @@ impl DispatchedGroups {
     }
 }
 
+/// What is left to do after [`Dispatch::follow_ledgers`].
+#[derive(Default)]
+pub(in crate::engine) struct Followed {
+    pub(in crate::engine) needs_correction: bool,
+    /// The groups that have become quiet, and that an alert may have to wake.
+    pub(in crate::engine) quiet: Vec<GroupId>,
+}
+
 /// What decides which groups alerts join, and when these are due.
 pub(in crate::engine) struct GroupingContext<'a> {
     pub(in crate::engine) tables: &'a Tables,
@@ -114,24 +122,68 @@ impl Dispatch {
         }
     }
 
-    /// Makes the groups with this key follow the ticks in their ledgers. Returns whether one of
-    /// the ledgers needs a correction.
-    pub(in crate::engine) fn follow_ledgers(&self, key: &str, known: &GroupingContext<'_>) -> bool {
-        let mut needs_correction = false;
+    /// Makes the groups with this key follow the ticks and the incidents in their ledgers.
+    pub(in crate::engine) fn follow_ledgers(
+        &self,
+        key: &str,
+        known: &GroupingContext<'_>,
+    ) -> Followed {
+        let mut followed = Followed::default();
         for stored in known.tables.ledgers.of_group(key) {
             let Some(receiver) = known.active.present_name(&stored.addressee, key) else {
                 continue;
             };
 
             let ledger = stored.decode();
-            needs_correction |= ledger.needs_correction();
+            followed.needs_correction |= ledger.needs_correction();
             for tick in ledger.ticks() {
                 let intervals = &known.active.config.intervals;
                 let is_open = |route: &Route| out_of_hours(route, intervals, tick).is_none();
                 self.inner.lock().groups.rearm(key, receiver, tick, known.now, is_open);
             }
+
+            let is_own = || {
+                let mut own = known.active.own_integrations(receiver).into_iter();
+                own.any(|one| one.addressee.kind == stored.addressee.kind)
+            };
+            followed.quiet.extend(self.follow_close((key, receiver), &ledger, is_own, known));
         }
-        needs_correction
+        followed
+    }
+
+    /// If a message has closed the incident since the last flush, the next alert must page as in a
+    /// new group. Returns the groups that have become quiet.
+    fn follow_close(
+        &self,
+        (key, receiver): (&str, &str),
+        ledger: &Ledger,
+        is_own_integration: impl Fn() -> bool,
+        known: &GroupingContext<'_>,
+    ) -> Vec<GroupId> {
+        let Some(tick) = ledger.closing_tick() else { return Vec::new() };
+        let groups = &mut self.inner.lock().groups;
+        let closed = groups.active_at(key, receiver, tick);
+        let closed = Vec::from_iter(closed.map(|one| (one.id, Vec::from_iter(one.own_members()))));
+
+        let mut quiet = Vec::new();
+        for (id, members) in closed {
+            let mut has_ended = true;
+            known.tables.alerts.each(&members, |alert| {
+                // A peer's ledger can overtake the resolution.
+                let times = alert.times();
+                has_ended &= resolution::has_ended(&times, &known.coverage, known.now)
+                    || ledger.has_resolved(alert.hash_xx(), times.received_at);
+            });
+
+            // A fallback's incident also closes beside live alerts that the fallback has never had.
+            if has_ended {
+                groups.set_activity(id, Activity::Ended);
+            } else if is_own_integration() {
+                groups.set_activity(id, Activity::Quiet);
+                quiet.push(id);
+            }
+        }
+        quiet
     }
 
     /// The groups with this key whose ledgers need a member, each as of its last tick.
