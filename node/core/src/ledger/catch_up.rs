@@ -61,10 +61,14 @@ impl Ledger {
         }
 
         // An alert that fires again is listed too: its previous episode is over. A muted alert may
-        // instead have fired all along, and is then still known, or acknowledged.
+        // instead have fired all along. It is then known, or a message has left it out.
+        let last_message = self.catch_up_at.max(self.confirmed_at());
+        let has_returned = |hash| {
+            self.rows.get(&hash).is_some_and(|row| !row.is_known() && row.episode > last_message)
+        };
         let has_ended = |member: &MemberState| match member.mute {
             _ if member.ends_at().is_some() => true,
-            Some(MuteCause::Silenced | MuteCause::Inhibited) => !self.knows(member.hash),
+            Some(MuteCause::Silenced | MuteCause::Inhibited) => has_returned(member.hash),
             mute => mute.is_none(),
         };
         let resolved = group.hashes(|member| {
