@@ -27,6 +27,8 @@ const BODY_MAX_BYTES: usize = 1 << 20;
 const WHOLE_MAX_BYTES: usize = 1 << 30;
 /// Bytes of an answer that errors show.
 const ERROR_MAX_BYTES: usize = 64 << 10;
+/// Bytes in which an HTML document declares itself.
+const HTML_START_BYTES: usize = 1024;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
@@ -167,6 +169,16 @@ impl Answer {
     #[must_use]
     pub fn success(&self) -> bool {
         (200..300).contains(&self.status)
+    }
+
+    /// Whether the body is a whole web page. Many scripts label a short "OK" as HTML, so the
+    /// content type says nothing.
+    pub(super) fn is_html_document(&self) -> bool {
+        let start = &self.body[..self.body.len().min(HTML_START_BYTES)];
+        let start = String::from_utf8_lossy(start).to_ascii_lowercase();
+
+        start.trim_start_matches('\u{feff}').trim_start().starts_with('<')
+            && (start.contains("<!doctype html") || start.contains("<html"))
     }
 
     /// The body as text, at most 64 KiB of it.

@@ -40,7 +40,7 @@ pub(crate) use message::retry_after;
 pub use message::{Answer, Request};
 pub(crate) use oauth::Tokens;
 pub(crate) use proxy::{Proxies, environment};
-use redirect::AfterAcceptance;
+use redirect::{AfterAcceptance, AtOtherPath};
 use tls::Material;
 #[cfg(test)]
 pub(crate) use wire::Dialer;
@@ -164,15 +164,20 @@ impl Client {
 
     /// Sends a notification and reads the answer, whatever its status.
     /// # Errors
-    /// When the network fails: retryable, without a URL in the text. A 302 that is not followed is
-    /// a refusal, whatever its body says.
+    /// When the network fails: retryable, without a URL in the text. A 301 or 302 that is not
+    /// followed is a refusal, whatever its body says, and so is a redirect to a web page.
     pub(crate) async fn send(&self, request: Request) -> Result<Answer, SendError> {
         let what = format!("{} <redacted>", request.method.as_str().to_lowercase());
         let (response, _span) = self.respond(request, &what).await?;
+        let is_at_other_path = response.extensions().get::<AtOtherPath>().is_some();
         let answer = Answer::read(response).await;
 
-        if answer.status == 302 {
+        if matches!(answer.status, 301 | 302) {
             return Err(answer.failure("the message was redirected, and has not been accepted"));
+        }
+        if is_at_other_path && answer.success() && answer.is_html_document() {
+            let what = "the message was redirected to a web page, and has not been accepted";
+            return Err(SendError::refused(what, FailureReason::Other));
         }
         Ok(answer)
     }
@@ -290,6 +295,8 @@ impl Client {
             };
             if is_accepted {
                 response.extensions_mut().insert(AfterAcceptance);
+            } else if redirects > 0 && !redirect::has_same_path(&request.url, &first.url) {
+                response.extensions_mut().insert(AtOtherPath);
             }
 
             if !self.config.follow_redirects {
@@ -478,7 +485,7 @@ mod tests {
         let seen =
             seen_with("http_headers:\n  X-Many:\n    values: [a, b]\n    secrets: [c]").await;
         assert_eq!(seen.headers("x-many"), ["a", "b", "c"]);
-        assert_eq!(seen.header("accept-encoding"), "");
+        assert_eq!([seen.header("accept"), seen.header("accept-encoding")], ["", ""]);
     }
 
     #[tokio::test]
@@ -521,6 +528,28 @@ mod tests {
                 (second.body.is_empty(), second.header("authorization")),
                 (!has_body, "Bearer abc")
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_web_page_is_a_refusal_only_where_a_redirect_took_the_message_to_another_path() {
+        let page = "\n<!-- login -->\n<!DOCTYPE HTML><title>Sign in</title>";
+
+        for (status, location, body, is_sent) in [
+            (301, "/", page, false),
+            (307, "/login", "<html lang=en></html>", false),
+            (307, "/new", "OK", true),
+            (307, "/new", "<b>OK</b>", true),
+            (307, "/new", r#"{"echo": "<html>"}"#, true),
+            (308, "/SECRET/", page, true),
+            (303, "/thanks", page, true),
+        ] {
+            let server = Server::start([Reply::redirect(status, location), Reply::text(200, body)]);
+
+            let result = send(&server.notifier("webhook_configs: [{url: URL}]"), &firing()).await;
+
+            assert_eq!(result.is_ok(), is_sent, "{status} {location} {body}");
+            assert!(!result.is_err_and(|error| error.retry()));
         }
     }
 

@@ -1,5 +1,5 @@
-//! Requests that follow a redirect. Credentials follow as in Go's `net/http`. Unlike there, a
-//! redirect never turns a message that has not been processed into a `GET`.
+//! Requests that follow a redirect. Unlike in Go's `net/http`, a redirect never turns a message
+//! that has not been processed into a `GET`, and a foreign host gets no configured header.
 
 use http::header::{
     AUTHORIZATION, CONTENT_ENCODING, CONTENT_LANGUAGE, CONTENT_LOCATION, CONTENT_TYPE, COOKIE,
@@ -28,6 +28,10 @@ const OF_HOST: [HeaderName; 6] = [
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AfterAcceptance;
 
+/// Marks the response to a message that a redirect has taken to another path.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AtOtherPath;
+
 /// The next request when the answer to `request` is a redirect. `first` is the URL before all redirects.
 /// # Errors
 /// On a redirect from `https` to `http` or to another protocol.
@@ -42,13 +46,16 @@ pub(super) fn next(
         return Ok(None);
     };
 
-    let [old_path, new_path] = [&request.url, &url].map(|url| url.path().trim_end_matches('/'));
+    let stays_at_host = is_within(&url, first) || is_within(&url, &request.url);
     let keeps_body = match status.as_u16() {
-        301 | 307 | 308 => true,
-        302 if request.method.is_safe() || old_path == new_path => true,
+        307 | 308 => true,
+        301 | 302 if request.method.is_safe() => true,
+        301 if stays_at_host => true,
+        302 if stays_at_host && has_same_path(&request.url, &url) => true,
         302 if is_script_result(&url) => false,
         303 => false,
-        // Any other 302 most likely leads to a login page, which responds with 200.
+        // A body may hold a key. A 302 to another path most likely leads to a login page, which
+        // responds with 200.
         _ => return Ok(None),
     };
 
@@ -66,7 +73,8 @@ pub(super) fn next(
         remove(&mut next.headers, &OF_BODY);
     }
     if !is_within(&next.url, first) {
-        remove(&mut next.headers, &OF_HOST);
+        let secret = request.headers.iter().filter(|(_, value)| value.is_sensitive());
+        remove(&mut next.headers, secret.map(|(name, _)| name).chain(&OF_HOST));
     }
     if !next.headers.contains_key(AUTHORIZATION)
         && let Some(login) = user_of(&next.url)
@@ -81,7 +89,12 @@ fn is_script_result(url: &Url) -> bool {
     url.host_str() == Some("script.googleusercontent.com") || url.path() == "/macros/echo"
 }
 
-fn remove(headers: &mut HeaderMap, names: &[HeaderName]) {
+/// Whether the paths are equal, a trailing slash aside.
+pub(super) fn has_same_path(one: &Url, other: &Url) -> bool {
+    one.path().trim_end_matches('/') == other.path().trim_end_matches('/')
+}
+
+fn remove<'a>(headers: &mut HeaderMap, names: impl IntoIterator<Item = &'a HeaderName>) {
     for name in names {
         headers.remove(name);
     }
@@ -161,10 +174,24 @@ mod tests {
             let expected = format!("GET https://{host}/  x-own");
             check(Method::GET, 303, &format!("https://{host}/"), &expected);
         }
-        check(Method::POST, 301, "https://b.test/", "POST https://b.test/ {} content-type x-own");
+        check(Method::POST, 307, "https://b.test/", "POST https://b.test/ {} content-type x-own");
 
         let expected = "GET https://u:p@b.test/  authorization x-own";
         check(Method::GET, 303, "https://u:p@b.test/", expected);
+    }
+
+    #[test]
+    fn a_301_or_302_takes_no_message_to_a_foreign_host() {
+        for status in [301, 302] {
+            for host in ["b.test", "test", "aa.test", "192.0.2.1"] {
+                check(Method::POST, status, &format!("https://{host}/x/y"), "none");
+            }
+            for host in ["b.a.test", "a.test:444"] {
+                let url = format!("https://{host}/x/y");
+                let expected = format!("POST {url} {{}} authorization content-type cookie x-own");
+                check(Method::POST, status, &url, &expected);
+            }
+        }
     }
 
     #[test]

@@ -28,11 +28,13 @@ const RATE_LIMIT: &str =
 const QUOTA: &str = "Buy more messages from Pushover, or wait for the next month's quota.";
 const TOO_LARGE: &str = "The message is too large for the service. Set a webhook's `max_alerts`, \
     shorten the template, or add labels to `group_by` for smaller groups.";
+const REDIRECT: &str = "Use the URL of the service itself, or add the login that it asks for.";
 const SERVICE: &str = "Check the service behind the receiver. A slow one needs a longer `timeout`.";
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 27] = [
+const BY_TEXT: [(&[&str], &str); 28] = [
+    (&["redirected to a web page"], REDIRECT),
     (&["telegram: unauthorized"], TELEGRAM_TOKEN),
     (&["telegram: not found"], TELEGRAM_URL),
     (&["no active devices"], "Enable a device of this user in Pushover, or correct `device`."),
@@ -147,7 +149,7 @@ fn by_text(error: &str) -> &'static str {
 fn by_status(status: u16) -> &'static str {
     match status {
         401 | 403 => LOGIN,
-        302 => "Use the URL of the service itself, or add the login that it asks for.",
+        301 | 302 => REDIRECT,
         404 | 410 => {
             "Correct the receiver's URL or channel. A revoked webhook needs a new URL, and an \
              `api_url` must not end with the endpoint that Tocsin appends."

@@ -232,3 +232,44 @@ async fn an_unknown_refusal_shows_its_status_and_its_scrubbed_body() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_redirect_takes_no_secret_to_a_foreign_host() {
+    let headers = "    http_headers: {X-Key: {secrets: [SECRET]}, X-Team: {values: [SECRET]}}\n";
+    let authority = authority("localhost", false);
+    let trust = "    tls_config: {insecure_skip_verify: true}\n";
+
+    for sample in SAMPLES.iter().copied().flatten() {
+        for (step, status) in
+            (0..sample.good.len()).flat_map(|at| [301, 302, 303, 307, 308].map(|one| (at, one)))
+        {
+            let foreign = Server::start_tls([Reply::text(404, "")], authority.server.clone());
+            let mut answers = sample.good();
+            answers[step] = Reply::redirect(status, &foreign.named_url("/SECRET"));
+            let server = Server::start_tls(answers, authority.server.clone());
+
+            // A proxy leads to the services whose address cannot be configured.
+            let tunnel = Tunnel::start(&server);
+            let proxy = format!("    proxy_url: {}\n    no_proxy: localhost\n", tunnel.url());
+            let http = [headers, trust, if sample.host.is_some() { &proxy } else { "" }].concat();
+
+            let notifier = notifier(&at(&sample.with(&http), &server.url("/SECRET")));
+            let result = send(&notifier, &firing()).await;
+
+            let case = format!("{}, {status} to request {step}", sample.name);
+            let is_read = server.seen()[step].line.starts_with("GET ");
+            assert_eq!(foreign.seen().len(), usize::from(status > 302 || is_read), "{case}");
+            assert!(result.is_err() || step + 1 < sample.good.len(), "{case}");
+
+            for mut seen in foreign.seen() {
+                assert!(status >= 307 || seen.body.is_empty(), "{case}: {}", seen.body);
+                assert_eq!(seen.header("authorization"), "", "{case}");
+
+                // The redirect has named the path.
+                seen.line.clear();
+                seen.body.clear();
+                assert!(!format!("{seen:?}").contains("SECRET"), "{case}: {seen:?}");
+            }
+        }
+    }
+}
