@@ -55,6 +55,14 @@ pub enum NodeError {
         "the restored backup is of a node with logins, but this node has none; {LOGINS_REMEDY}"
     )]
     RestoredWithoutLogins,
+    /// `web.yml` has lost the logins of the last run, and everything else.
+    #[error(
+        "the --web.config.file is empty, but it required logins or client certificates when this \
+         node last ran; restore the file. To run without logins, give the file any setting, such \
+         as `basic_auth_users: {{}}`, or `spec.web.httpConfig.http2: false` under \
+         prometheus-operator"
+    )]
+    WebFileEmptied,
     /// A thread.
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),

@@ -119,6 +119,9 @@ pub async fn run(
     if access::would_open_restored_data(&options, cluster_options.logins) {
         return Err(NodeError::RestoredWithoutLogins);
     }
+    if access::would_open_by_empty_file(&options, gate.as_deref(), cluster_options.logins) {
+        return Err(NodeError::WebFileEmptied);
+    }
 
     if options.notify_dry_run {
         warn!(

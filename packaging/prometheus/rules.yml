@@ -248,7 +248,7 @@ groups:
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinreceiverfileunusable
       - alert: TocsinFindings
         expr: >-
-          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|secret_files|flags|logins|silence_files)_differ|flag_ineffective|(config|credentials|team_file)_invalid|disk_nearly_full|file_hangs|log_stalled|threads_refused|connections_refused|file_unreadable|notifications_lost|alerts_expired|loop_stuck|dry_run|advertise_address|member_not_listed"}) > 0
+          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|secret_files|flags|logins|silence_files)_differ|flag_ineffective|(config|credentials|team_file)_invalid|disk_nearly_full|file_hangs|log_stalled|threads_refused|connections_refused|file_unreadable|receiver_refuses_node|notifications_lost|alerts_expired|loop_stuck|dry_run|advertise_address|member_not_listed"}) > 0
         for: 15m
         labels:
           severity: warning

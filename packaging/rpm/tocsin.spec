@@ -61,6 +61,7 @@ cp -a %{staged}/. %{buildroot}/
 %config(noreplace) %attr(0640,root,tocsin) /etc/tocsin/lb.yml
 %config(noreplace) /etc/sysconfig/tocsin-node
 %config(noreplace) /etc/sysconfig/tocsin-lb
+%config(noreplace) /etc/logrotate.d/tocsin
 %config(noreplace) /etc/ufw/applications.d/tocsin
 %{_mandir}/man1/tocsin*.1.gz
 %{_mandir}/man5/tocsin*.5.gz

@@ -60,6 +60,7 @@ impl Observation {
 
     fn of_process(&self) -> Vec<Finding> {
         let mut findings = refusals::findings("The balancer", &self.refusals, self.now);
+        findings.extend(self.refused_certificate.clone());
         findings.extend(self.host.findings(OBSERVER));
         findings.extend(self.stuck_loop.iter().map(|name| health::host::stuck(OBSERVER, name)));
 

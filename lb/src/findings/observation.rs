@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
-use tocsin_service::health::Member;
 use tocsin_service::health::host::HostState;
 use tocsin_service::health::refusals::RefusalStreak;
+use tocsin_service::health::{Finding, Member};
 
 use crate::backend::node::{NodeReport, NodeStatus};
 use crate::backend::{Backend, Server, ServerSnapshot};
@@ -24,6 +24,7 @@ pub(crate) struct Observation {
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
     pub(super) refusals: Vec<RefusalStreak>,
+    pub(super) refused_certificate: Option<Finding>,
     pub(super) host: HostState,
     /// Of the request log since the start, if that log is losing lines.
     pub(super) dropped_log_lines: Option<u64>,
@@ -86,6 +87,7 @@ impl Observation {
             }),
             certificates: topology.certificate_expiries(),
             refusals: lb.alerts.refusals.recent(lb.now()),
+            refused_certificate: lb.admission.handshakes.finding(super::OBSERVER),
             host: HostState::observe(),
             dropped_log_lines: lb.log.lost().is_stalled(now_ms).then(|| lb.log.dropped()),
             stuck_loop: lb.loops.stuck(),

@@ -202,6 +202,10 @@ impl<'c> Request<'c> {
         self.client.origin.posts_alerts.store(true, Relaxed);
         self.client.watch.set_posts_alerts();
         lb.alerts.last_ms.store(lb.clock.about_now_ms(), Relaxed);
+        if self.client.origin.tls {
+            lb.admission.handshakes.note_post(self.client.origin.address);
+        }
+
         let mut memory = Reserved::new(&lb.alerts.kept_bytes, self.backend.options.alerts.memory);
         let read = self.read_body(|n| memory.take(n)).await;
         if lb.clock.has_just_woken(lb.clock.now_ms()) && self.is_client_gone(Failure::Empty) {

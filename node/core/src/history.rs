@@ -171,6 +171,25 @@ impl History {
         self.failing_since
     }
 
+    /// The refusals that depend on the node: the next success is that of a node which had not
+    /// failed since the success before.
+    #[must_use]
+    pub fn refusals_of_single_nodes(&self) -> Vec<&Attempt> {
+        let mut refusals = Vec::new();
+        let mut failures = Vec::new();
+
+        for attempt in &self.attempts {
+            if attempt.has_failed() {
+                failures.push(attempt);
+            } else if attempt.outcome == Outcome::Sent {
+                let has_recovered = failures.iter().any(|failure| failure.node == attempt.node);
+                let counts = |one: &&Attempt| one.outcome == Outcome::Failed && !has_recovered;
+                refusals.extend(failures.drain(..).filter(counts));
+            }
+        }
+        refusals
+    }
+
     /// The next failure begins a new outage, as when the destination has changed.
     pub fn forget_outage(&mut self) {
         self.failing_since = None;
@@ -228,6 +247,31 @@ mod tests {
         history.push(Attempt { outcome: Outcome::Retried, ..attempt(0, "") });
 
         assert_eq!((seconds(&history), history.failing_since()), (vec![0, 15], None));
+    }
+
+    #[test]
+    fn a_refusal_depends_on_its_node_if_a_peer_succeeds_at_once() {
+        for (story, expected) in [
+            ("a:refused b:sent", "a"),
+            ("a:refused b:refused c:sent", "ab"),
+            ("b:retried b:sent a:refused b:sent", "a"),
+            ("a:refused", ""),
+            ("a:retried b:sent", ""),
+            ("a:refused b:refused b:sent", ""),
+        ] {
+            let attempts = story.split(' ').zip(0..).map(|(step, second)| {
+                let outcome = match &step[2..] {
+                    "refused" => Outcome::Failed,
+                    "retried" => Outcome::Retried,
+                    _ => Outcome::Sent,
+                };
+                Attempt { node: step[..1].into(), outcome, ..attempt(second, "") }
+            });
+            let history = History::new(attempts.collect(), 0, None);
+
+            let nodes = history.refusals_of_single_nodes().into_iter().map(|one| &*one.node);
+            assert_eq!(String::from_iter(nodes), expected, "{story}");
+        }
     }
 
     #[test]

@@ -48,14 +48,6 @@ pub enum BadInterval {
     #[error("{0} is not a valid month")]
     Month(String),
     /// The range ends before it starts.
-    #[error("end month {end} is before start month {start}")]
-    MonthsReversed {
-        /// As written.
-        start: String,
-        /// As written.
-        end: String,
-    },
-    /// The range ends before it starts.
     #[error("end year {end} is before start year {start}")]
     YearsReversed {
         /// As written.
@@ -307,10 +299,7 @@ mod tests {
         refused(DayRange::parse("10:-19"), "end day -19 is always before start day 10");
         refused(DayRange::parse("1:-28"), "end day -28 is always before start day 1");
         refused(MonthRange::parse("jan"), "jan is not a valid month");
-        refused(
-            MonthRange::parse("december:january"),
-            "end month january is before start month december",
-        );
+        refused(MonthRange::parse("13:january"), "13 is not a valid month");
         refused(YearRange::parse("2021:2020"), "end year 2020 is before start year 2021");
         for name in ["Mars/Base", "utc", "europe/berlin", "Local"] {
             refused(zone(name, find), &format!("unknown time zone {name}"));
@@ -326,6 +315,12 @@ mod tests {
         assert_eq!(WeekdayRange::parse("Friday:monday").unwrap().to_string(), "friday:monday");
         assert_eq!(DayRange::parse("-3:-1").unwrap().to_string(), "-3:-1");
         assert_eq!(MonthRange::parse("may").unwrap().to_string(), "5");
+
+        let winter = MonthRange::parse("november:february").unwrap();
+        assert_eq!(
+            Vec::from_iter((1..=12).filter(|month| winter.contains(*month))),
+            [1, 2, 11, 12]
+        );
         assert_eq!(YearRange::parse("2026:2030").unwrap().to_string(), "2026:2030");
         let range = TimeRange::parse("09:05", "24:00").unwrap();
         assert_eq!(

@@ -10,7 +10,9 @@ mod login;
 mod policy;
 
 pub use actor::Actor;
-pub(crate) use anonymous::{logins, would_open_restored_data};
+pub(crate) use anonymous::{
+    WebLoginsMark, logins, would_open_by_empty_file, would_open_restored_data,
+};
 pub(crate) use audit::SilenceAudit;
 pub(crate) use digest::logins_digest;
 pub(crate) use file::AccessFile;

@@ -29,6 +29,8 @@ pub(super) async fn store(
 
     if posted.has_stored && !is_test {
         let peer = request.peer.address.ip().to_canonical();
+        app.metrics.handshakes.note_post(peer);
+
         let client = request.actor.forwarded_for.as_deref().and_then(first_address);
         app.health.record_arrival(Arrival {
             at: request.now,

@@ -1,6 +1,8 @@
 //! Advice about settings that may be right. Unlike a warning, advice does not fail `--strict`.
 
-use super::Config;
+use tocsin_service::clock::{Clock as _, SystemClock};
+
+use super::{Config, aliases};
 use crate::config_reader::Warning;
 use crate::message::Templates;
 use crate::notify::{Settings, SmtpAccounts};
@@ -31,6 +33,16 @@ impl Config {
                     );
                 }
             }
+        }
+
+        for (integration, first) in aliases::merged(self, SystemClock.now()) {
+            let message = format!(
+                "Opsgenie ignores this `priority` and these `tags` while an alert of receiver \
+                 {first} is open, because the two routes share an alias"
+            );
+            let hint = "to open separate alerts, add a matcher that only this route has, such as \
+                        `alertname=~\".+\"`";
+            advice.push(self.warning(&integration.place, &message, hint));
         }
         advice
     }

@@ -2,6 +2,7 @@
 //!
 //! Opsgenie merges equal aliases across an account, so only the first of such routes would page.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -10,9 +11,9 @@ use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::time;
 
-use crate::config::Config;
-use crate::notify::Settings;
+use super::Config;
 use crate::notify::receivers::opsgenie;
+use crate::notify::{Integration, Settings};
 
 /// Time intervals are compared at these steps, for eight days.
 const STEP: Duration = Duration::from_secs(15 * 60);
@@ -20,60 +21,85 @@ const STEPS: u32 = 8 * 24 * 4;
 
 /// By route key, receiver and position. Integrations that always keep Alertmanager's alias have no
 /// entry.
-pub(super) type AliasSuffixes = HashMap<(Box<str>, Box<str>, Position), AliasSuffix>;
+pub(crate) type AliasSuffixes = HashMap<(Box<str>, Box<str>, Position), AliasSuffix>;
 
 /// The kind of an integration, and its index among those of that kind.
 type Position = (&'static str, usize);
 
 /// What an integration appends to a group's key if one of the `earlier` routes can have that key.
-pub(super) struct AliasSuffix {
-    pub(super) text: Box<str>,
-    pub(super) earlier: Vec<RouteIndex>,
+pub(crate) struct AliasSuffix {
+    pub(crate) text: Box<str>,
+    pub(crate) earlier: Vec<RouteIndex>,
 }
 
 /// An Opsgenie integration on one route.
 struct Pager<'a> {
     route: &'a Route,
     route_index: RouteIndex,
-    position: Position,
+    integration: &'a Integration,
     settings: &'a opsgenie::Config,
 }
 
-pub(super) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
-    let receivers =
-        HashMap::<&str, _>::from_iter(config.receivers.iter().map(|one| (&*one.name, one)));
-    let mut by_route_key = HashMap::<&str, Vec<Pager<'_>>>::new();
-    for (route_index, route) in config.routes.iter() {
-        for integration in
-            receivers.get(&*route.receiver).into_iter().flat_map(|one| &one.integrations)
-        {
-            if let Settings::OpsGenie(settings) = &integration.config {
-                let pager = Pager {
-                    route,
-                    route_index,
-                    position: (integration.kind, integration.index),
-                    settings,
-                };
-                by_route_key.entry(&route.key).or_default().push(pager);
-            }
-        }
-    }
-
+pub(crate) fn find(config: &Config, now: Timestamp) -> AliasSuffixes {
     let mut suffixes = AliasSuffixes::new();
-    for pagers in by_route_key.values().filter(|pagers| pagers.len() > 1) {
-        for pager in pagers {
-            let Pager { route, position, .. } = pager;
 
-            if let Some(receiver) = own_alias(config, pagers, pager, now) {
-                let integration = ((*route.key).into(), route.receiver.clone(), *position);
+    for pagers in with_equal_route_keys(config) {
+        for pager in &pagers {
+            let Pager { route, integration, .. } = pager;
+
+            if let Some(receiver) = own_alias(config, &pagers, pager, now) {
+                let position = (integration.kind, integration.index);
+                let integration = ((*route.key).into(), route.receiver.clone(), position);
                 suffixes.entry(integration).or_insert_with(|| AliasSuffix {
                     text: format!(":{receiver}").into(),
-                    earlier: earlier(pagers, pager).map(|other| other.route_index).collect(),
+                    earlier: earlier(&pagers, pager).map(|other| other.route_index).collect(),
                 });
             }
         }
     }
     suffixes
+}
+
+/// The integrations whose priority or tags Opsgenie ignores, each with the receiver of the earlier
+/// route whose alias it shares. Another alias would leave the open alerts unclosed.
+pub(super) fn merged(config: &Config, now: Timestamp) -> Vec<(&Integration, &str)> {
+    let mut merged = Vec::<(&Integration, &str)>::new();
+
+    for pagers in with_equal_route_keys(config) {
+        for pager in &pagers {
+            let alias = |pager| own_alias(config, &pagers, pager, now);
+            let first = earlier(&pagers, pager).find(|other| {
+                other.route.group_by == pager.route.group_by
+                    && !other.settings.escalates_the_same_as(pager.settings)
+                    && alias(other) == alias(pager)
+            });
+
+            let is_new = !merged.iter().any(|(known, _)| std::ptr::eq(*known, pager.integration));
+            if let Some(first) = first.filter(|_| is_new) {
+                merged.push((pager.integration, &first.route.receiver));
+            }
+        }
+    }
+    merged
+}
+
+/// The Opsgenie integrations of each route key that has several, in the order of the routes.
+fn with_equal_route_keys(config: &Config) -> impl Iterator<Item = Vec<Pager<'_>>> {
+    let receivers =
+        HashMap::<&str, _>::from_iter(config.receivers.iter().map(|one| (&*one.name, one)));
+    let mut by_route_key = BTreeMap::<&str, Vec<Pager<'_>>>::new();
+
+    for (route_index, route) in config.routes.iter() {
+        let receiver = receivers.get(&*route.receiver).copied();
+
+        for integration in receiver.into_iter().flat_map(|one| &one.integrations) {
+            if let Settings::OpsGenie(settings) = &integration.config {
+                let pager = Pager { route, route_index, integration, settings };
+                by_route_key.entry(&route.key).or_default().push(pager);
+            }
+        }
+    }
+    by_route_key.into_values().filter(|pagers| pagers.len() > 1)
 }
 
 /// The receiver after which the pager's alias is named, unless the pager keeps the plain alias.
@@ -96,7 +122,10 @@ fn own_alias<'a>(
 }
 
 /// Twin routes share their ledgers, and so their place in the order.
-fn earlier<'a>(pagers: &'a [Pager<'a>], pager: &Pager<'_>) -> impl Iterator<Item = &'a Pager<'a>> {
+fn earlier<'a, 'c>(
+    pagers: &'a [Pager<'c>],
+    pager: &Pager<'_>,
+) -> impl Iterator<Item = &'a Pager<'c>> {
     pagers.iter().take_while(|other| other.route.receiver != pager.route.receiver)
 }
 

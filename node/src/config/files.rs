@@ -127,15 +127,17 @@ pub(crate) fn receiver_files_version(_: &Options, config: &Config) -> u64 {
 /// When a file of the configuration or of a receiver has last changed. A missing file may have been
 /// deleted at any time.
 pub(crate) fn last_change(options: &Options, config: &Config) -> Timestamp {
-    let changed_at = |path: PathBuf| {
-        let file = path.metadata().ok()?;
-        Timestamp::new(file.ctime(), file.ctime_nsec().try_into().ok()?).ok()
-    };
+    let changed_at = |path: PathBuf| changed_at(&path.metadata().ok()?);
 
     let of_receivers = config.receiver_files.iter().map(|file| file.path.clone());
     let paths = main_files(options, config).into_iter().chain(options.teams.all_files());
     let changes = paths.chain(of_receivers).map(|path| changed_at(path).unwrap_or(Timestamp::MAX));
     changes.max().unwrap_or(Timestamp::MAX)
+}
+
+/// When a file was last written or replaced.
+pub(crate) fn changed_at(file: &std::fs::Metadata) -> Option<Timestamp> {
+    Timestamp::new(file.ctime(), file.ctime_nsec().try_into().ok()?).ok()
 }
 
 fn version_of(mut paths: Vec<PathBuf>) -> u64 {

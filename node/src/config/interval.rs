@@ -135,10 +135,6 @@ fn note(field: &Field<'_>, error: &BadInterval) {
             let hint = "write the English name in full or the number, such as december or 12";
             field.mistake_with_hint(error.to_string(), hint);
         }
-        BadInterval::MonthsReversed { .. } => {
-            let hint = "a range cannot cross the end of the year; write two ranges";
-            field.mistake_with_hint(error.to_string(), hint);
-        }
         BadInterval::Weekday(_) => {
             let hint = "write the English name in full, such as monday or monday:friday";
             field.mistake_with_hint(error.to_string(), hint);

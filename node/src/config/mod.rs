@@ -4,6 +4,7 @@
 //! at once, with their places. The blocks of integrations are read by the files in `notify`.
 
 mod advice;
+pub(crate) mod aliases;
 mod cluster_tls;
 mod events;
 mod files;
@@ -38,8 +39,8 @@ use tocsin_service::yaml::Expanded;
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub(crate) use files::{
-    LOAD_DEADLINE, LOADING, ReceiverFile, contents_digest, files_hash, files_version, last_change,
-    main_files_hash, receiver_files_version,
+    LOAD_DEADLINE, LOADING, ReceiverFile, changed_at, contents_digest, files_hash, files_version,
+    last_change, main_files_hash, receiver_files_version,
 };
 #[doc(hidden)]
 pub use load::secret_keys;

@@ -93,6 +93,7 @@ impl Config {
 fn route_labels(parts: &NotifierEnv, route: &Route, labels: &Labels, alerts: &[Alert]) -> Kv {
     let group = Group {
         receiver: route.receiver.to_string(),
+        key: route.group_key(labels).into(),
         labels: labels.iter().collect(),
         external_url: parts.external_url.to_string(),
         ..Group::default()

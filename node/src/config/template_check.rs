@@ -194,6 +194,7 @@ fn sample_data(status: AlertStatus) -> Data {
     };
     let group = Group {
         receiver: "sample".to_owned(),
+        key: "{}:{}".into(),
         labels: sample::GROUP_LABELS.into_iter().collect(),
         external_url: "http://localhost".to_owned(),
         acknowledge_url: acknowledge_url.to_owned(),

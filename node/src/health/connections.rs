@@ -28,7 +28,14 @@ pub(super) fn findings(
         let there = || view.members.iter().filter(|member| member.address == *address);
         if there().all(|member| member.state == MemberState::Left) {
             let name = there().next().map_or(address.clone(), |left| called(view, &left.name));
-            let finding = not_joined(&name, address, error);
+            let mut finding = not_joined(&name, address, error);
+            if let Some(former) = connectivity.former.get(address) {
+                finding.remedy = format!(
+                    "No `--cluster.peer` lists this former member. Start the node. {}",
+                    retire(former)
+                );
+            }
+
             findings.push(match is_distrust(error) {
                 true => without_trust(finding, address, error),
                 false => finding,
@@ -79,7 +86,7 @@ fn down(name: &str, address: &str) -> Finding {
             "{address} refuses connections: the process has stopped, or a firewall rejects them. \
              The other nodes have taken over its notifications."
         ),
-        "Start the node or open the port. Retire a node with `tocsin amtool cluster forget`.",
+        &format!("Start the node or open the port. {}", retire(name)),
     )
 }
 
@@ -93,9 +100,15 @@ fn unreachable(name: &str, address: &str, error: Option<&str>) -> Finding {
              split the cluster. Both sides of a split notify, which causes duplicates.",
             error.unwrap_or("no response")
         ),
-        "Check the host, and allow TCP to the cluster port between all nodes. Retire a node that \
-         was replaced with `tocsin amtool cluster forget`.",
+        &format!(
+            "Check the host, and allow TCP to the cluster port between all nodes. {}",
+            retire(name)
+        ),
     )
+}
+
+fn retire(name: &str) -> String {
+    format!("If the node was replaced or retired, run `tocsin amtool cluster forget {name}`.")
 }
 
 /// Both ends derive the same finding.
@@ -162,6 +175,19 @@ fn without_trust(finding: Finding, address: &str, error: &str) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_remedy_for_a_node_that_no_flag_lists_is_to_forget_it() {
+        let address = "192.0.2.3:9094".to_owned();
+        let mut connectivity = Connectivity::default();
+        let remedy = |known: &Connectivity| findings(&View::default(), known, &[]).remove(0).remedy;
+
+        connectivity.unreached.insert(address.clone(), "connection refused".into());
+        assert!(remedy(&connectivity).ends_with("correct `--cluster.peer`."));
+
+        connectivity.former.insert(address, "node3".into());
+        assert!(remedy(&connectivity).ends_with("`tocsin amtool cluster forget node3`."));
+    }
 
     #[test]
     fn the_working_directions_decide_which_node_is_named() {

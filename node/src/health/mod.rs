@@ -287,6 +287,8 @@ impl Health {
             own.retain(|finding| !finding.is(Code::ConfigInvalid));
         }
         own.extend(self.engine.losses().iter().map(losses::finding));
+        own.extend(receivers::refusals_of_node(&self.engine, &name));
+        own.extend(self.metrics.handshakes.finding(&name));
         own.extend(self.connection_findings(view, facts));
         own.extend(
             self.refused_origin.lock().iter().filter_map(|one| one.finding(self.engine.now())),

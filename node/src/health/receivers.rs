@@ -32,6 +32,30 @@ pub(super) fn failing(engine: &Handle) -> Failures {
     found
 }
 
+/// The integrations that refuse this node, while its peers deliver.
+pub(super) fn refusals_of_node(engine: &Handle, node: &str) -> Vec<Finding> {
+    let config = engine.config();
+    let results = config.receivers.iter().flat_map(|one| engine.last_results(&one.name));
+
+    let findings = results.filter(|result| result.failing.is_none()).filter_map(|result| {
+        let IntegrationName { receiver, integration, .. } = &result.name;
+        let refusal = result.own_refusal?;
+
+        Some(Finding::new(
+            Code::ReceiverRefusesNode,
+            node,
+            &format!("{receiver} ({integration}) refuses node {node}."),
+            &format!("Another node has delivered the message. {}", last_error(&refusal)),
+            &format!(
+                "Compare the receiver's secret files on {node} with those on its peers, and check \
+                 that the service allows the node's address. This finding clears with the node's \
+                 next delivery, with a change of the file, or after an hour."
+            ),
+        ))
+    });
+    findings.take(SEPARATE_MAX).collect()
+}
+
 /// Adds the integrations that are still owed a message that has failed, however long ago.
 pub(super) fn add_owed(failures: &mut Failures, backlog: &Backlog) {
     for (names, undelivered) in &backlog.undelivered {

@@ -103,6 +103,8 @@ pub const FALLBACK_ANNOTATION: &str = "tocsin_fallback";
 pub struct Group {
     /// The receiver's name as configured.
     pub receiver: String,
+    /// The group's key, as in the body of a webhook.
+    pub key: Arc<str>,
     /// Labels by which the alerts were grouped.
     pub labels: Kv,
     /// Labels of the route, rendered.
@@ -124,6 +126,8 @@ pub struct Data {
     pub alerts: Arc<[Alert]>,
     /// Why the group is notified, such as `first notification`.
     pub reason: &'static str,
+    /// The group's key. Neither JSON nor printing shows this field.
+    pub group_key: Arc<str>,
     /// Labels by which the alerts were grouped.
     pub group_labels: Kv,
     /// Labels that all alerts have alike.
@@ -150,6 +154,7 @@ impl Data {
             receiver: quote_meta(&group.receiver).into(),
             status: status(&alerts),
             reason,
+            group_key: Arc::clone(&group.key),
             group_labels: group.labels.clone().made(),
             common_labels: common(alerts.iter().map(|alert| &alert.labels)),
             common_annotations: common(alerts.iter().map(|alert| &alert.annotations)),

@@ -50,6 +50,7 @@ impl Object for DataObject {
             "Status" => Value::text(self.data.status.as_str()),
             "Alerts" => self.alerts.clone(),
             "NotificationReason" => Value::text(self.data.reason),
+            "GroupKey" => Value::Text(Arc::clone(&self.data.group_key)),
             "GroupLabels" => Value::object(self.data.group_labels.clone()),
             "CommonLabels" => Value::object(self.data.common_labels.clone()),
             "CommonAnnotations" => Value::object(self.data.common_annotations.clone()),

@@ -438,6 +438,7 @@ mod tests {
     fn data(alerts: Vec<Alert>) -> Data {
         let group = Group {
             receiver: "team.X".to_owned(),
+            key: "{}:{}".into(),
             labels: [("alertname", "DiskFull")].into_iter().collect(),
             route_labels: [("team", "{{ x }}")].into_iter().collect(),
             external_url: "http://am.example:9093".to_owned(),

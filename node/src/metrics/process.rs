@@ -15,6 +15,8 @@ pub(super) struct ProcessMetrics {
     virtual_max: Arc<Gauge>,
     descriptors: Arc<Gauge>,
     descriptors_max: Arc<Gauge>,
+    received: Arc<FloatCounter>,
+    transmitted: Arc<FloatCounter>,
     start: Arc<Gauge>,
     dropped_log_lines: Arc<Counter>,
 }
@@ -37,6 +39,14 @@ impl ProcessMetrics {
             descriptors: registry.gauge("process_open_fds", "Number of open file descriptors."),
             descriptors_max: registry
                 .gauge("process_max_fds", "Maximum number of open file descriptors."),
+            received: registry.float_counter(
+                "process_network_receive_bytes_total",
+                "Bytes that the process's network namespace has received.",
+            ),
+            transmitted: registry.float_counter(
+                "process_network_transmit_bytes_total",
+                "Bytes that the process's network namespace has sent.",
+            ),
             start: registry.gauge(
                 "process_start_time_seconds",
                 "Start time of the process since unix epoch in seconds.",
@@ -65,6 +75,14 @@ impl ProcessMetrics {
             // One of them is the directory itself.
             self.descriptors.set(float((open.count() as u64).saturating_sub(1)));
         }
+
+        let netstat = fs::read_to_string("/proc/self/net/netstat").unwrap_or_default();
+        for (counter, name) in [(&self.received, "InOctets"), (&self.transmitted, "OutOctets")] {
+            if let Some(bytes) = ip_counter(&netstat, name) {
+                counter.set(float(bytes));
+            }
+        }
+
         let limit = rustix::process::getrlimit(rustix::process::Resource::As);
         // Go shows no limit as the largest number.
         self.virtual_max.set(float(limit.current.unwrap_or(u64::MAX)));
@@ -93,9 +111,23 @@ fn stat(text: &str) -> Option<Stat> {
     })
 }
 
+/// Reads `/proc/PID/net/netstat`, in which a line of values follows each line of names.
+fn ip_counter(netstat: &str, name: &str) -> Option<u64> {
+    let mut lines = netstat.lines().filter(|line| line.starts_with("IpExt:"));
+    let index = lines.next()?.split(' ').position(|word| word == name)?;
+
+    lines.next()?.split(' ').nth(index)?.parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_network_counter_is_found_by_its_name() {
+        let text = "TcpExt: A\nTcpExt: 1\nIpExt: InOctets OutOctets\nIpExt: 20 30\n";
+        assert_eq!([ip_counter(text, "OutOctets"), ip_counter(text, "A")], [Some(30), None]);
+    }
 
     #[test]
     fn stat_is_read_behind_any_name() {

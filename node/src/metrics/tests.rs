@@ -155,6 +155,7 @@ const TRANSPORT: &str = "tls_transport_packet_bytes_sent_total counter
 
 const CLIENT: &str = "process_cpu_seconds_total counter · process_resident_memory_bytes gauge
     process_virtual_memory_bytes gauge · process_open_fds gauge · process_max_fds gauge
+    process_network_receive_bytes_total counter · process_network_transmit_bytes_total counter
     process_start_time_seconds gauge · promhttp_metric_handler_requests_total counter
     process_virtual_memory_max_bytes gauge · promhttp_metric_handler_requests_in_flight gauge";
 

@@ -443,13 +443,17 @@ pub(crate) async fn serve(
 
 /// Keeps the peers informed of this node's findings, also while no request arrives.
 async fn publish_health(web: Web, gate: Option<Arc<Gate>>) {
+    let mut mark = crate::access::WebLoginsMark::default();
+
     loop {
         if let Some(gate) = &gate {
             gate.refresh().await;
         }
         let policy = web.guard.refresh(&web.app).await;
 
-        web.app.engine.cluster().set_logins(logins(gate.as_deref(), policy.as_deref()));
+        let logins = logins(gate.as_deref(), policy.as_deref());
+        mark.update(web.app.engine.options(), gate.as_deref(), logins);
+        web.app.engine.cluster().set_logins(logins);
         web.app.health.set_logins_digest(logins_digest(gate.as_deref(), policy.as_deref()));
         web.app.health.publish();
         cadence::pause(crate::health::PUBLISH_EVERY).await;

@@ -120,6 +120,7 @@ pub(crate) const DIFFERENCES: &[Difference] = &[
     ours("routes.named_group_new", None, "Go takes this form since 1.22; amtool 0.25 is older"),
     ours("interval.weekdays", Some("[friday:monday]"), WEEKDAYS),
     ours("interval.weekdays", Some("[saturday:sunday]"), WEEKDAYS),
+    ours("interval.months", Some("['december:january']"), "months may wrap after 0.35.1"),
     ours("file.yaml_directive_1_2", None, "the version of YAML makes no difference to us"),
     ours("yaml.question_mark", None, "YAML 1.2 allows it in a flow"),
     theirs("yaml.directive", None, "a directive without `---`: neither version of YAML allows it"),

@@ -50,7 +50,10 @@ pub(in crate::amtool) async fn run(
     if alerts.is_empty() {
         let shown = Vec::from_iter(timelines.shown().map(|one| ("fingerprint", &*one.fingerprint)));
         if shown.is_empty() {
-            return context.console.print("no such alert: it was never sent, or it is resolved\n");
+            return context.console.print(
+                "no such alert: it has not arrived, was refused, or is resolved; `tocsin doctor` \
+                 reports refused posts and reached limits\n",
+            );
         }
 
         let ended = timelines.of_ended(&Deliveries::find(&client, &shown).await?, &config, context);

@@ -108,7 +108,7 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
 
     for matchers in [&["node=b"][..], &["Disk", "node=b"]] {
         let shown = said(&server, &[&["alert", "explain"], matchers].concat());
-        assert_eq!(shown, "no such alert: it was never sent, or it is resolved\n");
+        assert!(shown.starts_with("no such alert: it has not arrived, was refused"), "{shown}");
     }
 }
 

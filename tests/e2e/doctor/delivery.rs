@@ -150,3 +150,36 @@ fn a_loopback_address_in_the_image_gets_a_remedy_that_fits_the_terminal() {
         assert!(!text.contains("s3cret"), "{text}");
     }
 }
+
+#[test]
+fn a_node_with_an_outdated_secret_file_is_named_until_the_file_changes() {
+    let current = Server::start([Reply::text(200, "")]);
+    let revoked = Server::start([Reply::text(404, "no_service")]);
+
+    let mut site = Site::new(2);
+    for (index, service) in [&current, &revoked].into_iter().enumerate() {
+        site.write(&format!("n{index}.url"), &service.url("/"));
+        site.write(
+            &format!("n{index}.yml"),
+            &format!(
+                "route: {{receiver: ops, group_by: [alertname], group_wait: 0s}}\n\
+                 receivers: [{{name: ops, webhook_configs: [{{url_file: n{index}.url}}]}}]\n"
+            ),
+        );
+        site.restart(index, &[]);
+    }
+    let port = site.nodes[0].port;
+    let is_named = |report: &_| has(report, "receiver_refuses_node", "no_service");
+
+    // The group decides which node sends first.
+    let number = std::cell::Cell::new(0);
+    site.wait_for(&[&url(port)], |report| {
+        if revoked.seen().is_empty() {
+            fire(port, &format!("Outage{}", number.replace(number.get() + 1)));
+        }
+        is_named(report)
+    });
+
+    site.write("n1.url", &current.url("/"));
+    site.wait_for(&[&url(port)], |report| is_named(report).is_none().then_some(()));
+}

@@ -73,8 +73,12 @@ fn a_node_with_logins_admits_its_peers_from_any_source_but_no_stranger() {
         node.get("/api/v2/status/health").contains("cluster_secret_missing")
     });
 
-    // The stranger claims the address of a peer.
+    // The stranger has data, as a node that has moved, and claims the address of a peer.
     let mut stranger = node_at("127.0.0.1");
+    stranger.start();
+    stranger.wait_ready();
+    add_silence(&stranger);
+    stranger.stop();
     let claim = format!("--cluster.advertise-address={}:{}", hosts[1], nodes[1].gossip);
     stranger.command.args([&flags[0], &claim]);
     stranger.start();
@@ -82,7 +86,7 @@ fn a_node_with_logins_admits_its_peers_from_any_source_but_no_stranger() {
     stranger.wait_line("admits only the nodes in its own --cluster.peer");
     wait_rejects(&nodes[0], "unlisted");
     assert_eq!([peers(&nodes[0]), peers(&stranger)], [2, 1]);
-    assert_ne!(stranger.get("/-/ready"), "OK", "an empty node would page for silenced alerts");
+    assert_ne!(stranger.get("/-/ready"), "OK", "a node alone would repeat its peers' pages");
 }
 
 #[test]
@@ -171,4 +175,34 @@ fn another_installation_at_a_former_address_stays_apart() {
     stranger.start();
     nodes[1] = stranger;
     wait_joined(&nodes);
+}
+
+#[test]
+fn a_node_starts_with_an_empty_web_file_unless_that_file_had_logins() {
+    let users = "basic_auth_users:\n  \
+                 ann: $2y$10$X0h1gDsPszWURQaxFh.zoubFi6DXncSjhoQNJgRrnGs7EsimhC7zG";
+    let mut node = Node::new(&[QUIET, ("web.yml", "")]);
+    node.command.arg("--web.config.file=web.yml");
+    let mark = node.directory.path().join("data/tocsin/had-web-logins");
+
+    node.start();
+    node.wait_ready();
+    node.write("web.yml", users);
+    eventually("the logins are stored", LIMIT, || mark.exists().then_some(()));
+    node.stop();
+
+    node.write("web.yml", "# nothing\n");
+    node.start();
+    node.wait_line("the --web.config.file is empty");
+    assert_eq!(node.process().wait_end(LIMIT).code(), Some(1));
+
+    // This is what the remedy makes the operator write.
+    node.write("web.yml", "http_server_config: {http2: false}");
+    node.start();
+    eventually("the logins are forgotten", LIMIT, || (!mark.exists()).then_some(()));
+    node.stop();
+
+    node.write("web.yml", "");
+    node.start();
+    node.wait_ready();
 }

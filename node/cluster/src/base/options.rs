@@ -226,11 +226,27 @@ impl Options {
         let probes = self.probe_interval * 3 + self.probe_timeout * 2;
         probes.max(self.gossip_interval * 10)
     }
+
+    /// Without a Pong for this long, a second connection is tried beside the first.
+    pub(crate) fn silent_after(&self) -> Duration {
+        (self.probe_interval * 2).max(Duration::from_secs(2))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connection_is_not_silent_between_two_probes() {
+        for seconds in [1, 2, 5, 90] {
+            let probe_interval = Duration::from_secs(seconds);
+            let options = Options { probe_interval, ..Options::default() };
+
+            assert!(probe_interval + options.probe_timeout < options.silent_after());
+            assert!(options.silent_after() < options.unreachable_after());
+        }
+    }
 
     #[test]
     fn a_peer_may_miss_three_probes() {

@@ -23,6 +23,8 @@ pub struct Connectivity {
     pub links: BTreeMap<String, PeerLink>,
     /// Configured or stored addresses and names that cannot be connected, with the last error.
     pub unreached: BTreeMap<String, String>,
+    /// The names of the members that only the previous run has known, by address.
+    pub former: BTreeMap<String, String>,
 }
 
 /// The two directions between this node and a peer.
@@ -71,7 +73,8 @@ impl Cluster {
     /// The state of this node's connections.
     #[must_use]
     pub fn connectivity(&self) -> Connectivity {
-        Connectivity { links: self.peer_links(), unreached: self.unreached_peers() }
+        let former = self.core.members.lock().former();
+        Connectivity { links: self.peer_links(), unreached: self.unreached_peers(), former }
     }
 
     fn peer_links(&self) -> BTreeMap<String, PeerLink> {

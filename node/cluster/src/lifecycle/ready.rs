@@ -63,8 +63,8 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         return None;
     }
     let is_early = elapsed < ALONE_AFTER.min(settle);
-    // The peers' name servers may lag behind, and an empty node would page for silenced alerts.
-    let awaits_admission = core.net.is_unlisted.load(Ordering::Relaxed) && core.state.is_empty();
+    // The peers' name servers may lag behind, and a node alone would repeat their pages.
+    let awaits_admission = core.net.is_unlisted.load(Ordering::Relaxed);
     let members = core.members.lock();
     let live: Vec<_> =
         members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live).collect();

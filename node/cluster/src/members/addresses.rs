@@ -127,6 +127,11 @@ impl Addresses {
         expected.map(|(address, entry)| (*address, entry.listed_since)).collect()
     }
 
+    /// Whether a flag, or the latest lookup of a name in a flag, lists the address.
+    pub(super) fn is_listed(&self, address: SocketAddr) -> bool {
+        self.0.lock().get(&address).is_some_and(|entry| !entry.listed_by.is_empty())
+    }
+
     pub(super) fn has_answered(&self, address: SocketAddr) -> bool {
         self.0.lock().get(&address).is_some_and(|entry| entry.answered_by.is_some())
     }

@@ -1,7 +1,7 @@
 //! Who is missing, apart from the members that have connected in this run. Those are missing by
 //! their state, whatever DNS says.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -26,6 +26,14 @@ impl Members {
             .map(|(address, _)| address)
             .filter(|address| !self.addresses.has_answered(*address) && !self.is_taken(*address))
             .collect()
+    }
+
+    /// The names of the absent members of the previous run that no flag lists, by address.
+    pub(crate) fn former(&self) -> BTreeMap<String, String> {
+        let absent = self.stored.iter().filter(|(id, _)| !self.peers.contains_key(id));
+        let unlisted = absent.filter(|(_, address)| !self.addresses.is_listed(*address));
+
+        unlisted.map(|(id, address)| (address.to_string(), id.clone())).collect()
     }
 
     /// Whether this node or a member advertises the address.

@@ -26,9 +26,7 @@ use crate::wire::network::{self, Io, Secured};
 const CONNECT_TIME: Duration = Duration::from_millis(1_500);
 /// Timeout of TLS and Hello.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
-/// Without Pong for this long a second connection is tried beside the first.
-const SILENCE: Duration = Duration::from_secs(2);
-/// The pause between two tries of that connection.
+/// The pause between two tries of a second connection beside a silent one.
 const REPLACEMENT_PAUSE: Duration = Duration::from_millis(200);
 /// Pauses after the first failures. Two refusals in a row prove that no node listens.
 const REDIAL_MS: [u64; 5] = [100, 200, 500, 1_000, 2_000];
@@ -384,7 +382,7 @@ async fn replacement(
         let members = core.members.lock();
         let pong = members.peers.get(&peer.id).and_then(|peer| peer.last_pong);
         let last = pong.unwrap_or(opened).max(opened);
-        (last + SILENCE).saturating_sub(mono::now())
+        (last + core.options.silent_after()).saturating_sub(mono::now())
     };
 
     loop {

@@ -41,6 +41,12 @@ pub fn logins_mark(storage: &Path) -> PathBuf {
     directory(storage).join("needs-logins")
 }
 
+/// The file by which a node tells its next start that `web.yml` required logins.
+#[must_use]
+pub fn web_logins_mark(storage: &Path) -> PathBuf {
+    directory(storage).join("had-web-logins")
+}
+
 /// Whether `name` is that of a snapshot or a log segment.
 #[must_use]
 pub fn is_record_file(name: &str) -> bool {

@@ -162,7 +162,8 @@ impl fmt::Display for DayRange {
     }
 }
 
-/// Months, January is 1, both ends included. Numbers past 12 are accepted and never hold.
+/// Months, January is 1, both ends included. A range may continue into the next year. Numbers
+/// past 12 are accepted and never hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "a range says it all")]
 pub struct MonthRange {
@@ -173,24 +174,29 @@ pub struct MonthRange {
 impl MonthRange {
     /// Reads `may`, `5` or `january:march`, in any letter case.
     /// # Errors
-    /// [`BadInterval`] for other words, or an end before the start.
+    /// [`BadInterval`] for other words, or an end before the start unless both are months.
     pub fn parse(text: &str) -> Result<Self, BadInterval> {
-        let (start_text, end_text) = range(text)?;
-        let (start, end) = (month(&start_text)?, month(&end_text)?);
-        if start > end {
-            return Err(BadInterval::MonthsReversed { start: start_text, end: end_text });
+        let (start, end) = range(text)?;
+        let months = Self { start: month(&start)?, end: month(&end)? };
+
+        if months.start > months.end && !months.is_in_year() {
+            return Err(BadInterval::Month(if months.start > 12 { start } else { end }));
         }
-        Ok(Self { start, end })
+        Ok(months)
     }
 
     pub(super) fn contains(&self, value: i32) -> bool {
-        within(self.start, value, self.end)
+        if self.start <= self.end {
+            within(self.start, value, self.end)
+        } else {
+            value >= self.start || value <= self.end
+        }
     }
 
     /// Whether both ends are months of the year.
     #[must_use]
     pub fn is_in_year(&self) -> bool {
-        1 <= self.start && self.end <= 12
+        within(1, self.start, 12) && within(1, self.end, 12)
     }
 }
 

@@ -81,11 +81,15 @@ codes! {
         "A certificate in use expires soon or has expired.";
     DryRun = "dry_run", Warning, "A node notifies nobody, because it is a dry run.";
     PostsRefused = "posts_refused", Error, "Posts of alerts keep being refused.";
+    CertificateRefused = "certificate_refused", Warning,
+        "A client at the address of a recent sender refuses the certificate.";
     ReceiverFileUnusable = "receiver_file_unusable", Error,
         "A file that a receiver needs cannot be used.";
     ReceiverUnusable = "receiver_unusable", Error, "An integration cannot build its notifications.";
     SecretMasked = "secret_masked", Error, "A secret in the configuration is the mask `<secret>`.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
+    ReceiverRefusesNode = "receiver_refuses_node", Warning,
+        "A receiver refuses one node, and accepts its peers.";
     NotificationsLost = "notifications_lost", Error, "A notification did not reach its recipient.";
     NoIntegration = "no_integration", Note, "The configuration does not notify anybody.";
     HeartbeatLost = "heartbeat_lost", Note, "A source's heartbeat no longer arrives.";

@@ -106,15 +106,7 @@ impl Side {
             (Self::Client, Error::NoCertificatesPresented) => format!(
                 "the client sent no certificate: it needs one from the client CA, with {SUPPORTED_KEYS}"
             ),
-            (
-                _,
-                Error::AlertReceived(
-                    Alert::BadCertificate
-                    | Alert::CertificateExpired
-                    | Alert::CertificateUnknown
-                    | Alert::UnknownCA,
-                ),
-            ) => {
+            _ if refuses_our_certificate(error) => {
                 format!(
                     "{error}: the {self} refuses our certificate; see the {self}'s log and CA file"
                 )
@@ -179,6 +171,16 @@ impl fmt::Display for Side {
             Self::Client => "client",
         })
     }
+}
+
+/// Whether the other side has ended the handshake because of this side's certificate.
+pub(super) fn refuses_our_certificate(error: &Error) -> bool {
+    use Alert::{BadCertificate, CertificateExpired, CertificateUnknown, UnknownCA};
+
+    matches!(
+        error,
+        Error::AlertReceived(BadCertificate | CertificateExpired | CertificateUnknown | UnknownCA)
+    )
 }
 
 /// The valid names come first, because a stored error is cut.

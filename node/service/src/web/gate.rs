@@ -105,6 +105,12 @@ impl Gate {
         self.current().settings.users.iter().map(|(name, _)| name.clone()).collect()
     }
 
+    /// Whether no key of the file has a value, as after a failed write.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.current().settings.is_empty
+    }
+
     /// Whether the file has `basic_auth_users`, even an empty one.
     #[must_use]
     pub fn has_users_key(&self) -> bool {

@@ -746,7 +746,10 @@ impl<'a> Field<'a> {
                 Some(Section::of(self.report, path, self.node.place, entries))
             }
             Kind::Scalar(scalar) if scalar.is_null() => None,
-            Kind::Scalar(scalar) if scalar.text().contains(':') => {
+            // A no-break space has its own hint.
+            Kind::Scalar(scalar)
+                if scalar.text().contains(':') && !scalar.text().contains(":\u{a0}") =>
+            {
                 let hint = "put a space after the colon";
                 self.mistake_with_hint("must be a mapping, not a single value", hint);
                 None

@@ -239,7 +239,7 @@ fn time_intervals_are_checked() {
         ("interval", "times: [{start_time: '09:00'}]", "both start and end times"),
         ("interval", "times: [{start_time: '17:00', end_time: '09:00'}]", "start time cannot be"),
         ("interval", "times: [{start_time: '22:00', end_time: '06:00'}]", "cannot cross midnight"),
-        ("interval", "months: ['november:february']", "write two ranges"),
+        ("interval", "months: ['13:february']", "13 is not a valid month"),
         ("interval", "months: [dec]", "such as december or 12"),
         ("interval", "weekdays: ['1']", "is not a valid weekday"),
         ("interval", "days_of_month: [0]", "0 is not a valid day of the month"),

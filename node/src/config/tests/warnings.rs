@@ -305,6 +305,31 @@ fn an_error_in_a_value_with_a_variable_names_the_flag() {
 }
 
 #[test]
+fn opsgenie_settings_that_a_shared_alias_defeats_get_advice() {
+    for (route, settings, is_merged) in [
+        ("", "tags: night", true),
+        ("", "priority: P1", true),
+        ("", "note: other", false),
+        ("", "tags: night, responders: [{name: b, type: team}]", false),
+        ("group_by: [job], ", "tags: night", false),
+        ("matchers: ['alertname=~\".+\"'], ", "tags: night", false),
+    ] {
+        let config = good(&format!(
+            "global: {{opsgenie_api_key: k}}\n\
+             route: {{receiver: a, routes: [{{continue: true}}, {{{route}receiver: b}}]}}\n\
+             receivers:\n\
+             - {{name: a, opsgenie_configs: [{{}}]}}\n\
+             - {{name: b, opsgenie_configs: [{{{settings}}}]}}\n"
+        ));
+
+        let advice = config.advice(&Templates::load(&[]).unwrap(), None);
+
+        let about_alias = advice.iter().filter(|one| one.headline().contains("share an alias"));
+        assert_eq!(about_alias.count(), usize::from(is_merged), "{route}{settings}");
+    }
+}
+
+#[test]
 fn advice_about_mail_is_separate_from_warnings() {
     let exchange = |login: &str| {
         mail(&format!("to: a@x.org, {login}")).replace("x.org:25", "SMTP.office365.com:587")

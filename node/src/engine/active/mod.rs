@@ -1,6 +1,5 @@
 //! The configuration in effect, with the integrations that were built from it.
 
-mod aliases;
 mod fallback;
 mod flag_mistakes;
 pub(super) mod integration;
@@ -19,6 +18,7 @@ use tracing::{error, info, warn};
 
 use crate::client::{BuildError, report};
 use crate::config::Config;
+use crate::config::aliases;
 use crate::config::teams::Effect;
 use crate::config_reader::Warning;
 use crate::engine::active::integration::{ActiveIntegration, ambiguous_destinations};
@@ -334,6 +334,7 @@ impl ActiveConfig {
 
         let group = message::Group {
             receiver: route.receiver.as_ref().to_owned(),
+            key: route.group_key(group_labels).into(),
             labels: group_labels.iter().collect(),
             external_url: self.parts.external_url.as_ref().to_owned(),
             ..message::Group::default()

@@ -50,6 +50,11 @@ impl Handle {
         file_check::watch(&self.reloader, loaded_at).await;
     }
 
+    /// When a file that the receiver reads has last changed on this node.
+    pub(super) fn files_changed_at(&self, receiver: &str) -> Option<Timestamp> {
+        self.reloader.problems.lock().receiver_files_changed_at.get(receiver).copied()
+    }
+
     pub(crate) fn file_problems(&self) -> FileProblems {
         let mut problems = self.reloader.problems.lock().clone();
         problems.unreadable.extend(self.config().unreadable_paths());

@@ -152,6 +152,12 @@ impl Handle {
             let latest = self.history().latest_of(addressee)?;
             let sent = latest.sent;
 
+            let own_refusal = latest.refusal_of(self.cluster().name()).filter(|refusal| {
+                refusal.counts(integration.endpoint, false, now)
+                    && self.files_changed_at(&integration.receiver) < Some(refusal.at)
+            });
+            let own_refusal = own_refusal.cloned();
+
             // A fallback may get no further message in that role, so its other successes count.
             let regular = active.regular(integration).map(|one| &*one.addressee);
             let succeeded_at =
@@ -165,7 +171,7 @@ impl Handle {
                 is_fallback: integration.is_fallback(),
                 integration: addressee.name(),
             };
-            Some(LastResult { name, sent, failing })
+            Some(LastResult { name, sent, failing, own_refusal })
         });
         results.collect()
     }
@@ -177,4 +183,6 @@ pub(crate) struct LastResult {
     pub(crate) sent: Option<Timestamp>,
     /// A recent failure. Only the backlog knows an older one whose message is still owed.
     pub(crate) failing: Option<Failing>,
+    /// A recent refusal of this node with its present files, after which a peer has delivered.
+    pub(crate) own_refusal: Option<Failing>,
 }

@@ -2,6 +2,7 @@
 //!
 //! Files and disk space are checked in the background, so a health report never waits for the host.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub(crate) struct FileProblems {
     pub(crate) unreadable: Vec<String>,
     /// One sentence for each file that a receiver cannot use.
     pub(crate) receiver_files: Vec<String>,
+    /// By receiver, when one of its files has last changed.
+    pub(crate) receiver_files_changed_at: BTreeMap<Box<str>, Timestamp>,
     /// The integrations whose requests cannot be built for other reasons.
     pub(crate) objections: Vec<Objection>,
     /// The free space of the data disk, if it is nearly full.

@@ -1,10 +1,11 @@
 //! Finds the integrations that could not notify, before an alert depends on them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tocsin_core::nflog::integration_name;
 use tocsin_service::host::files::{self, Unreadable};
 use tocsin_service::pem::Pem;
@@ -12,7 +13,7 @@ use tocsin_service::{host, secret};
 use tracing::warn;
 
 use super::this_node::{self, Reloader};
-use crate::config::{Config, ReceiverFile};
+use crate::config::{self, Config, ReceiverFile};
 use crate::config_reader::Warning;
 use crate::engine::active::ActiveConfig;
 
@@ -37,6 +38,8 @@ struct FileStates {
     problems: Vec<String>,
     /// Receivers with such a file, or with a pipe, which a rehearsal would drain.
     not_rehearsed: HashSet<Box<str>>,
+    /// By receiver, when one of its files has last changed.
+    changed_at: BTreeMap<Box<str>, Timestamp>,
 }
 
 /// Checks the receivers' files. Rehearses too, unless the last result must still hold.
@@ -48,6 +51,7 @@ pub(super) async fn update(reloader: &Reloader, active: Arc<ActiveConfig>, has_c
         let mut problems = reloader.problems.lock();
         let had_problems = !problems.receiver_files.is_empty() || !problems.objections.is_empty();
         problems.receiver_files = files.problems;
+        problems.receiver_files_changed_at = files.changed_at;
         (has_changed || had_problems).then(|| problems.objections.clone())
     };
     let Some(earlier) = earlier else { return };
@@ -123,9 +127,14 @@ fn file_states(config: &Config) -> FileStates {
     for ReceiverFile { receiver, key, path, is_tls } in needed {
         let problem =
             if *is_tls { hung_tls_file(path) } else { secret::problem(path).map(|(_, text)| text) };
-        let is_pipe = |path: &Path| path.metadata().is_ok_and(|file| !file.is_file());
-        if problem.is_some() || files::job(path, is_pipe).run_blocking() == Ok(true) {
+        let file = files::job(path, |path| path.metadata().ok()).run_blocking().ok().flatten();
+        if problem.is_some() || file.as_ref().is_some_and(|file| !file.is_file()) {
             states.not_rehearsed.insert(receiver.clone());
+        }
+
+        if let Some(at) = file.as_ref().and_then(config::changed_at) {
+            let last = states.changed_at.entry(receiver.clone()).or_insert(at);
+            *last = at.max(*last);
         }
 
         if let Some(problem) = problem {

@@ -54,6 +54,15 @@ pub(in crate::engine) struct Latest {
     tested: Option<Timestamp>,
     /// Set while the last attempt of all has failed.
     failing: Option<Failing>,
+    /// For the nodes that have sent within the last hour.
+    by_node: BTreeMap<Box<str>, NodeResult>,
+}
+
+/// A node's last success, or a later refusal that its peers did not get.
+#[derive(Debug, Clone)]
+struct NodeResult {
+    at: Timestamp,
+    refusal: Option<Failing>,
 }
 
 /// Attempts of an integration fail.
@@ -96,6 +105,33 @@ impl Latest {
     /// The last failure of all, if no success has followed. See [`Failing::counts`].
     pub(in crate::engine) fn into_failure(self) -> Option<Failing> {
         self.failing
+    }
+
+    /// The last refusal of a node whose peers deliver, unless that node has succeeded since.
+    pub(in crate::engine) fn refusal_of(&self, node: &str) -> Option<&Failing> {
+        self.by_node.get(node)?.refusal.as_ref()
+    }
+
+    fn add_by_node(&mut self, stored: &StoredHistory) {
+        let StoredHistory { ref history, failing_endpoint: endpoint } = *stored;
+        let successes = history.iter().filter(|attempt| attempt.outcome == Outcome::Sent);
+
+        for attempt in successes.chain(history.refusals_of_single_nodes()) {
+            let Attempt { at, ref node, ref text, outcome, .. } = *attempt;
+            let result = || {
+                let refusal = || Failing { since: at, at, why: text.clone(), endpoint };
+                NodeResult { at, refusal: (outcome == Outcome::Failed).then(refusal) }
+            };
+
+            match self.by_node.get_mut(node) {
+                Some(known) if known.at < at => *known = result(),
+                Some(_) => {}
+                None => {
+                    self.by_node.retain(|_, old| time::since(at, old.at) < FAILURE_COUNTS_FOR);
+                    self.by_node.insert(node.clone(), result());
+                }
+            }
+        }
     }
 
     /// Histories come in any order.
@@ -262,6 +298,7 @@ impl HistoryTable {
             None => latest.entry(integration.into()).or_default(),
         };
         known.add(new, group == TEST_GROUP);
+        known.add_by_node(new);
         drop(latest);
         let old = self.lock().put(key, record, record.body[..].into());
         let fails = |one: &StoredHistory| one.history.failing_since().is_some();

@@ -28,6 +28,7 @@ pub struct Config {
     pub content: String,
     pub title: String,
     pub message: String,
+    pub color: String,
     pub username: String,
     pub avatar_url: String,
     pub http: HttpConfig,
@@ -42,6 +43,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         content: block.text("content", r#"{{ template "discord.default.content" . }}"#),
         title: block.text("title", r#"{{ template "discord.default.title" . }}"#),
         message: block.text("message", r#"{{ template "discord.default.message" . }}"#),
+        color: block.text("color", ""),
         username: block.text("username", ""),
         avatar_url: block.text("avatar_url", ""),
     }
@@ -56,6 +58,17 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const RED: u32 = 0x99_2D_22;
 const AMBER: u32 = 0xD9_8E_04;
 const GREEN: u32 = 0x2E_CC_71;
+const NAMED_COLOURS: [(&str, u32); 7] = [
+    ("red", RED),
+    ("green", GREEN),
+    ("grey", 0x95_A5_A6),
+    ("yellow", 0xF1_C4_0F),
+    ("orange", 0xE6_7E_22),
+    ("blue", 0x34_98_DB),
+    ("purple", 0x9B_59_B6),
+];
+/// The built-in template is empty, and users may redefine it.
+const DEFAULT_COLOUR: &str = r#"{{ template "discord.default.color" . }}"#;
 
 pub(crate) struct Sender {
     config: Config,
@@ -103,7 +116,7 @@ impl Notify for Sender {
         let mut embed = Embed {
             description: call.main_text("message", &text, &title, DESCRIPTION_MAX),
             title,
-            color: call.colour(RED, AMBER, GREEN),
+            color: self.colour(&call),
         };
         if is_blank(&embed.title) && is_blank(&embed.description) {
             embed.title = call.replaced("title", TITLE_MAX.cut(&call.headline(), ""));
@@ -144,6 +157,17 @@ impl Sender {
         Ok(Sent::default())
     }
 
+    fn colour(&self, call: &Call<'_>) -> u32 {
+        let own = &self.config.color;
+        let text = call.optional("color", if own.is_empty() { DEFAULT_COLOUR } else { own });
+
+        let colour = parse_colour(text.trim());
+        if colour.is_none() && !is_blank(&text) {
+            call.warn("color", "color is neither a known name nor #rrggbb; using the default");
+        }
+        colour.unwrap_or_else(|| call.colour(RED, AMBER, GREEN))
+    }
+
     fn avatar(&self, call: &Call<'_>) -> String {
         let text = &self.config.avatar_url;
         if !text.is_empty() && Url::parse(text).is_err() {
@@ -155,6 +179,17 @@ impl Sender {
         }
         text.clone()
     }
+}
+
+fn parse_colour(text: &str) -> Option<u32> {
+    if let Some((_, colour)) =
+        NAMED_COLOURS.iter().find(|(name, _)| text.eq_ignore_ascii_case(name))
+    {
+        return Some(*colour);
+    }
+
+    let digits = text.strip_prefix('#').filter(|rest| rest.len() == 6 && !rest.starts_with('+'))?;
+    u32::from_str_radix(digits, 16).ok()
 }
 
 /// The wait in the body of an answer, which is more exact than its header.
@@ -171,6 +206,24 @@ pub(super) mod tests {
   username: bot
   avatar_url: "not a url""#;
     pub(crate) const SAMPLES: &[Sample] = &[Sample::new("discord", CONFIG, &[(200, "")])];
+
+    #[tokio::test]
+    async fn a_colour_is_a_name_or_hexadecimal_and_otherwise_follows_the_status() {
+        for (colour, expected) in [
+            (" Blue ", 0x34_98_DB),
+            (r#"{{ if .GroupKey }}#00ff7F{{ end }}"#, 0x00_FF_7F),
+            (super::DEFAULT_COLOUR, super::RED),
+            ("pink", super::RED),
+            ("#fff", super::RED),
+        ] {
+            let server = Server::start([Reply::json(200, "{}")]);
+            let config = format!("discord_configs:\n- webhook_url: URL\n  color: '{colour}'");
+
+            send(&server.notifier(&config), &firing()).await.unwrap();
+
+            assert!(server.only().body.contains(&format!(r#""color":{expected}"#)), "{colour}");
+        }
+    }
 
     #[tokio::test]
     async fn discord_is_asked_to_confirm_that_it_saved_the_message() {

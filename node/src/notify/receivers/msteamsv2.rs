@@ -129,7 +129,7 @@ impl Sender {
     fn message(&self, call: &Call<'_>) -> CardMessage {
         let heading = TextBlock {
             kind: "TextBlock",
-            text: call.cut_title("title", &call.heading(&self.config.title), TITLE_MAX),
+            text: call.cut_title("title", call.heading(&self.config.title).trim(), TITLE_MAX),
             weight: "Bolder",
             size: "Medium",
             wrap: true,

@@ -49,6 +49,11 @@ impl Config {
     pub(crate) fn pages_the_same_as(&self, other: &Self) -> bool {
         self.api_key == other.api_key && self.responders == other.responders
     }
+
+    /// Whether the two integrations have the same priority and the same tags.
+    pub(crate) fn escalates_the_same_as(&self, other: &Self) -> bool {
+        self.priority == other.priority && self.tags == other.tags
+    }
 }
 
 /// A responder of the alert.

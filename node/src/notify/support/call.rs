@@ -59,6 +59,7 @@ impl<'a> Call<'a> {
         let same = first.filter(|labels| labels.iter().eq(context.group_labels.iter()));
         let group = Group {
             receiver: receiver.to_owned(),
+            key: Arc::clone(&context.group_key),
             labels: same.map_or_else(|| context.group_labels.iter().collect(), Kv::clone),
             route_labels: context.route_labels.clone(),
             external_url: parts.external_url.to_string(),
