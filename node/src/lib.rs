@@ -119,7 +119,7 @@ pub async fn run(
     if access::would_open_restored_data(&options, cluster_options.logins) {
         return Err(NodeError::RestoredWithoutLogins);
     }
-    if access::would_open_by_empty_file(&options, gate.as_deref(), cluster_options.logins) {
+    if access::would_open_by_empty_file(&options, gate.as_deref()) {
         return Err(NodeError::WebFileEmptied);
     }
 

@@ -72,6 +72,16 @@ impl Attempt {
         self.outcome == Outcome::Sent && self.text.starts_with(DRY_RUN)
     }
 
+    /// Whether the service, its token server or the mail server has refused the credentials. The
+    /// last two are retried.
+    #[must_use]
+    pub fn is_login_refused(&self) -> bool {
+        let of_token = self.text.contains("oauth2") && self.text.contains("status code 400");
+        let signs = ["status code 401", "status code 403", " auth: 5"];
+
+        self.has_failed() && (of_token || signs.iter().any(|sign| self.text.contains(sign)))
+    }
+
     fn has_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Retried | Outcome::Failed)
     }
@@ -183,7 +193,9 @@ impl History {
                 failures.push(attempt);
             } else if attempt.outcome == Outcome::Sent {
                 let has_recovered = failures.iter().any(|failure| failure.node == attempt.node);
-                let counts = |one: &&Attempt| one.outcome == Outcome::Failed && !has_recovered;
+                let counts = |one: &&Attempt| {
+                    !has_recovered && (one.outcome == Outcome::Failed || one.is_login_refused())
+                };
                 refusals.extend(failures.drain(..).filter(counts));
             }
         }
@@ -257,15 +269,17 @@ mod tests {
             ("b:retried b:sent a:refused b:sent", "a"),
             ("a:refused", ""),
             ("a:retried b:sent", ""),
+            ("a:login b:sent", "a"),
             ("a:refused b:refused b:sent", ""),
         ] {
             let attempts = story.split(' ').zip(0..).map(|(step, second)| {
-                let outcome = match &step[2..] {
-                    "refused" => Outcome::Failed,
-                    "retried" => Outcome::Retried,
-                    _ => Outcome::Sent,
+                let (outcome, text) = match &step[2..] {
+                    "refused" => (Outcome::Failed, ""),
+                    "retried" => (Outcome::Retried, "unexpected status code 503"),
+                    "login" => (Outcome::Retried, "PLAIN auth: 535 Authentication failed"),
+                    _ => (Outcome::Sent, ""),
                 };
-                Attempt { node: step[..1].into(), outcome, ..attempt(second, "") }
+                Attempt { node: step[..1].into(), outcome, ..attempt(second, text) }
             });
             let history = History::new(attempts.collect(), 0, None);
 

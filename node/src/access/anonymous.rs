@@ -45,16 +45,10 @@ pub(crate) fn would_open_restored_data(options: &Options, logins: Logins) -> boo
     false
 }
 
-/// Whether a start would open the node only because its `web.yml` has become empty. The operator
+/// Whether a start would drop logins only because the node's `web.yml` has become empty. The operator
 /// gives an empty file to every node without web settings, so the last run decides.
-pub(crate) fn would_open_by_empty_file(
-    options: &Options,
-    gate: Option<&Gate>,
-    logins: Logins,
-) -> bool {
-    logins != Logins::Required
-        && gate.is_some_and(Gate::is_empty)
-        && backup::web_logins_mark(&options.storage_path).exists()
+pub(crate) fn would_open_by_empty_file(options: &Options, gate: Option<&Gate>) -> bool {
+    gate.is_some_and(Gate::is_empty) && backup::web_logins_mark(&options.storage_path).exists()
 }
 
 /// Keeps the mark that [`would_open_by_empty_file`] reads.

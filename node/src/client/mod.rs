@@ -118,7 +118,13 @@ impl Client {
         let transport = if may_fail_later { transport.unwrap_or_default() } else { transport? };
 
         let tokens = match &config.auth {
-            Auth::OAuth2(oauth) => Some(Box::new(Tokens::build(oauth, deny, clock, unusable)?)),
+            Auth::OAuth2(oauth) => Some(Box::new(Tokens::build(
+                oauth,
+                config.follow_redirects,
+                deny,
+                clock,
+                unusable,
+            )?)),
             _ => None,
         };
         let transport = Mutex::new(transport);
@@ -674,6 +680,17 @@ mod tests {
     /// Issues the tokens `t1`, `t2` and so on, which never expire.
     fn issuer() -> Server {
         Server::start((1..20).map(|n| Reply::json(200, &format!(r#"{{"access_token":"t{n}"}}"#))))
+    }
+
+    #[tokio::test]
+    async fn a_token_request_follows_no_redirect_if_its_receiver_follows_none() {
+        let foreign = Server::start([Reply::text(401, "")]);
+        let issuer = Server::start([Reply::redirect(307, &foreign.named_url("/"))]);
+        let config = oauth2_webhook(&issuer) + "    follow_redirects: false\n";
+
+        let text = failure(&config, Reply::text(200, "")).await;
+
+        assert!(text.contains("307") && foreign.seen().is_empty(), "{text}");
     }
 
     #[tokio::test]

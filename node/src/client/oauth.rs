@@ -71,6 +71,7 @@ impl Tokens {
     /// On a TLS file that cannot be used.
     pub(crate) fn build(
         config: &OAuth2,
+        follow_redirects: bool,
         deny: &Arc<Deny>,
         clock: &Arc<dyn Clock>,
         unusable: UnusableFile,
@@ -79,6 +80,7 @@ impl Tokens {
             auth: Auth::None,
             tls: config.tls.clone(),
             proxy: config.proxy.clone(),
+            follow_redirects,
             ..HttpConfig::default()
         };
         Ok(Self {

@@ -174,7 +174,7 @@ fn a_node_with_an_outdated_secret_file_is_named_until_the_file_changes() {
     // The group decides which node sends first.
     let number = std::cell::Cell::new(0);
     site.wait_for(&[&url(port)], |report| {
-        if revoked.seen().is_empty() {
+        if revoked.seen().len() < 2 {
             fire(port, &format!("Outage{}", number.replace(number.get() + 1)));
         }
         is_named(report)

@@ -40,8 +40,8 @@ pub(crate) struct FileProblems {
     pub(crate) unreadable: Vec<String>,
     /// One sentence for each file that a receiver cannot use.
     pub(crate) receiver_files: Vec<String>,
-    /// By receiver, when one of its files has last changed.
-    pub(crate) receiver_files_changed_at: BTreeMap<Box<str>, Timestamp>,
+    /// By receiver, when the configuration or one of its own files has last changed.
+    pub(crate) receiver_files_changed_at: Arc<BTreeMap<Box<str>, Timestamp>>,
     /// The integrations whose requests cannot be built for other reasons.
     pub(crate) objections: Vec<Objection>,
     /// The free space of the data disk, if it is nearly full.

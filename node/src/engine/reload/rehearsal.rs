@@ -42,16 +42,31 @@ struct FileStates {
     changed_at: BTreeMap<Box<str>, Timestamp>,
 }
 
+impl FileStates {
+    fn note_change(&mut self, receiver: &str, at: Timestamp) {
+        let last = self.changed_at.entry(receiver.into()).or_insert(at);
+        *last = at.max(*last);
+    }
+}
+
 /// Checks the receivers' files. Rehearses too, unless the last result must still hold.
 pub(super) async fn update(reloader: &Reloader, active: Arc<ActiveConfig>, has_changed: bool) {
     let config = Arc::clone(&active.config);
-    let Ok(files) = host::compute(move || file_states(&config)).await else { return };
+    let Ok(mut files) = host::compute(move || file_states(&config)).await else { return };
+
+    // The configuration may have a receiver's secret too.
+    let change = |path: &Path| config::changed_at(&path.metadata().ok()?);
+    if let Ok(Some(at)) = files::job(&reloader.shared.options.config_file, change).run().await {
+        for receiver in &active.config.receivers {
+            files.note_change(&receiver.name, at);
+        }
+    }
 
     let earlier = {
         let mut problems = reloader.problems.lock();
         let had_problems = !problems.receiver_files.is_empty() || !problems.objections.is_empty();
         problems.receiver_files = files.problems;
-        problems.receiver_files_changed_at = files.changed_at;
+        problems.receiver_files_changed_at = Arc::new(files.changed_at);
         (has_changed || had_problems).then(|| problems.objections.clone())
     };
     let Some(earlier) = earlier else { return };
@@ -133,8 +148,7 @@ fn file_states(config: &Config) -> FileStates {
         }
 
         if let Some(at) = file.as_ref().and_then(config::changed_at) {
-            let last = states.changed_at.entry(receiver.clone()).or_insert(at);
-            *last = at.max(*last);
+            states.note_change(receiver, at);
         }
 
         if let Some(problem) = problem {

@@ -63,6 +63,8 @@ pub(in crate::engine) struct Latest {
 struct NodeResult {
     at: Timestamp,
     refusal: Option<Failing>,
+    /// One refusal may be a moment's fault of the service, unless it concerns the login.
+    is_certain: bool,
 }
 
 /// Attempts of an integration fail.
@@ -109,7 +111,7 @@ impl Latest {
 
     /// The last refusal of a node whose peers deliver, unless that node has succeeded since.
     pub(in crate::engine) fn refusal_of(&self, node: &str) -> Option<&Failing> {
-        self.by_node.get(node)?.refusal.as_ref()
+        self.by_node.get(node).filter(|result| result.is_certain)?.refusal.as_ref()
     }
 
     fn add_by_node(&mut self, stored: &StoredHistory) {
@@ -118,17 +120,18 @@ impl Latest {
 
         for attempt in successes.chain(history.refusals_of_single_nodes()) {
             let Attempt { at, ref node, ref text, outcome, .. } = *attempt;
-            let result = || {
+            let result = |is_repeated| {
                 let refusal = || Failing { since: at, at, why: text.clone(), endpoint };
-                NodeResult { at, refusal: (outcome == Outcome::Failed).then(refusal) }
+                let is_certain = is_repeated || attempt.is_login_refused();
+                NodeResult { at, refusal: (outcome != Outcome::Sent).then(refusal), is_certain }
             };
 
             match self.by_node.get_mut(node) {
-                Some(known) if known.at < at => *known = result(),
+                Some(known) if known.at < at => *known = result(known.refusal.is_some()),
                 Some(_) => {}
                 None => {
                     self.by_node.retain(|_, old| time::since(at, old.at) < FAILURE_COUNTS_FOR);
-                    self.by_node.insert(node.clone(), result());
+                    self.by_node.insert(node.clone(), result(false));
                 }
             }
         }

@@ -340,8 +340,9 @@ impl Notify for Sender {
     /// The files of TLS are read for each mail, so they never keep a configuration from loading.
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let account = parts.smtp_accounts.find(&config.smarthost, &config.auth_username);
-        let tokens = account
-            .map(|client| Tokens::build(client, &parts.deny, &parts.clock, parts.unusable_file));
+        let tokens = account.map(|client| {
+            Tokens::build(client, true, &parts.deny, &parts.clock, parts.unusable_file)
+        });
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
         let limits = Arc::clone(&parts.smtp_limits);
         let tokens = tokens.transpose()?.map(Arc::new);
