@@ -1,11 +1,12 @@
 //! `tocsin secret`: makes secrets, and the hashes that files keep of passwords and tokens.
 
-use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use encoding_rs::{Encoding, UTF_8};
+use rustix::termios::{self, LocalModes, OptionalActions};
 use tocsin_node::access::TokenHash;
 use tocsin_service::secret::{self, Line, Secret};
 
@@ -17,12 +18,29 @@ const INPUT_MAX_BYTES: u64 = 1 << 20;
 
 /// Prints the hash of the password on the first line of standard input.
 pub(crate) fn hash() -> ExitCode {
-    let hash = read_input().map(|text| {
-        let password = text.unwrap_or_default();
-        tocsin_service::web::hash(password.reveal().lines().next().unwrap_or_default())
-    });
+    let hash = read_password("Password").map(|text| tocsin_service::web::hash(text.reveal()));
 
     print_hash(hash, "the password on standard input must be 1 to 72 bytes long")
+}
+
+/// The first line of standard input. A terminal shows the prompt, and hides what is typed.
+pub(crate) fn read_password(prompt: &str) -> io::Result<Secret> {
+    let input = io::stdin();
+    let text = if input.is_terminal() {
+        let shown = termios::tcgetattr(&input)?;
+        let mut hidden = shown.clone();
+        hidden.local_modes = (shown.local_modes - LocalModes::ECHO) | LocalModes::ECHONL;
+
+        termios::tcsetattr(&input, OptionalActions::Now, &hidden)?;
+        say(&format!("{prompt}: "));
+        let text = read_input();
+        termios::tcsetattr(&input, OptionalActions::Now, &shown)?;
+        text
+    } else {
+        read_input()
+    };
+
+    Ok(text?.unwrap_or_default().reveal().lines().next().unwrap_or_default().into())
 }
 
 /// Prints the hash of the first token on standard input.

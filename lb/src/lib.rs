@@ -45,6 +45,7 @@ use sockets::inherit::Inherited;
 
 pub use config::{Action, Config, Flags};
 pub use error::{LbError, TlsError, WrongUsage};
+pub use setup::edit_config;
 pub use sockets::listen::Listeners;
 
 /// Binds, serves until SIGTERM or SIGINT, drains and returns.

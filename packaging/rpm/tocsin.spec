@@ -17,6 +17,7 @@ URL: @HOMEPAGE@
 Packager: @MAINTAINER@
 Group: Applications/System
 Requires: /bin/kill
+Suggests: ansible-core
 Requires(pre): /usr/sbin/useradd
 Requires(pre): /usr/sbin/groupadd
 
@@ -70,6 +71,7 @@ cp -a %{staged}/. %{buildroot}/
 /usr/share/zsh/site-functions/_tocsin
 /usr/share/fish/vendor_completions.d/tocsin.fish
 /usr/share/tocsin
+/usr/share/ansible/collections/ansible_collections/tocsin
 %doc /usr/share/doc/tocsin
 %license /usr/share/licenses/tocsin
 

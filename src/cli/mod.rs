@@ -29,7 +29,8 @@ pub(crate) use node::NodeFlags;
     disable_help_subcommand = true,
     infer_subcommands = false
 )]
-#[command(after_help = "Start with `tocsin demo`. `tocsin COMMAND --help` explains a command.\n\n\
+#[command(after_help = "Start with `tocsin demo`. `tocsin COMMAND --help` explains a command.\n\
+        `tocsin-setup` sets up a host. The manual is in /usr/share/doc/tocsin/manual.\n\n\
         With flags but no command, or under the name `alertmanager`, the program runs `tocsin node`. \
         Under the name `amtool`, it runs `tocsin amtool`.")]
 struct Cli {
@@ -62,7 +63,7 @@ pub(crate) enum Mode {
     Restore(crate::backup::RestoreFlags),
     /// Import the configuration, flags and state of an installed Alertmanager and HAProxy
     Migrate(Box<crate::migrate::Flags>),
-    /// Write the certificates, secrets and settings of a secure cluster, for tocsin-setup --site
+    /// Describe a secure cluster in one directory: hosts, certificates, logins and settings
     Site(crate::site::Flags),
     /// Create cluster secrets and password hashes
     #[command(subcommand)]
@@ -116,6 +117,11 @@ pub(crate) fn amtool_words(words: &[OsString]) -> Option<&[OsString]> {
 pub(crate) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Mode, Refusal> {
     let mut words = arguments::read(words)?;
     let called = Called::by(&words);
+    if called == Called::Tocsin && words.get(1).is_some_and(|word| word == "help") {
+        words.remove(1);
+        words.push("--help".into());
+    }
+
     let mut command = Cli::command();
     if let Some(text) = completion(&mut command, called, &words) {
         return Err(Refusal::Text(text));
@@ -419,6 +425,12 @@ mod tests {
         for name in flags.filter(|flag| !flag.is_hide_set()).filter_map(clap::Arg::get_long) {
             assert!(long.contains(&format!("      --{name}")), "{name}");
         }
+    }
+
+    #[test]
+    fn help_is_also_a_command_and_points_to_the_setup_and_the_manual() {
+        check_manual("tocsin help", &["Commands:", "`tocsin-setup`", "/manual"]);
+        check_manual("tocsin help site", &["--add-user"]);
     }
 
     #[test]

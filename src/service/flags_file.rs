@@ -30,7 +30,7 @@ impl FlagsFile {
         Self::parse(path, optional::present(path, std::fs::read(path))?.unwrap_or_default())
     }
 
-    fn parse(path: &Path, bytes: Vec<u8>) -> Result<Self> {
+    pub(crate) fn parse(path: &Path, bytes: Vec<u8>) -> Result<Self> {
         let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
         let file = Self { path: path.to_owned(), bytes, text, ignored: Vec::new() };
 

@@ -20,7 +20,7 @@ const PEER: &str = "cluster.peer";
 const SECRET: &str = "cluster.secret-file";
 
 /// The flags that belong to one host, and that `--flags-file` therefore does not replace.
-const IDENTITY: [&str; 6] = [WEB, CLUSTER, ADVERTISE, NAME, PEER, SECRET];
+pub(crate) const IDENTITY: [&str; 6] = [WEB, CLUSTER, ADVERTISE, NAME, PEER, SECRET];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Wanted {

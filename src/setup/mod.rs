@@ -15,6 +15,7 @@ use std::time::Duration;
 use crate::service::Service;
 use crate::service::flags_file::FlagsFile;
 use crate::site;
+pub(crate) use merge::IDENTITY;
 
 type Result<T> = std::result::Result<T, String>;
 
@@ -61,7 +62,7 @@ pub(crate) fn run(command: &Command) -> ExitCode {
         Command::Backends { file } => inspect::with_backends(file).and_then(print),
         Command::Merge(wanted) => wanted.file().and_then(print),
         Command::Tokens { access, tokens } => {
-            site::tokens::added_to(access, tokens).and_then(print)
+            site::access::file_with_host_tokens(access, tokens).and_then(print)
         }
         Command::Check(check) => check.run(),
         Command::Firewall(query) => query.answer().and_then(print),

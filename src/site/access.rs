@@ -1,4 +1,5 @@
-//! Adds the tokens of a site's hosts to an access file.
+//! Edits an access file: the tokens of a site's hosts, and the grants of people. All other text
+//! stays.
 
 use std::path::Path;
 
@@ -6,44 +7,116 @@ use tocsin_service::yaml::{self, edit::Editor};
 
 use super::Result;
 
-/// The access file with the tokens whose names it lacks, each with the role `admin`. All other
-/// text stays. Each line of the file `tokens` has a name and a hash.
-pub(crate) fn added_to(access: &Path, tokens: &Path) -> Result<String> {
+/// Begins the name of a host's token.
+pub(super) const HOST_PREFIX: &str = "host-";
+
+const HOLDERS: [&str; 4] = ["users", "tokens", "proxy_users", "proxy_groups"];
+
+/// As [`with_host_tokens`], for two files.
+pub(crate) fn file_with_host_tokens(access: &Path, tokens: &Path) -> Result<String> {
     let read =
         |path: &Path| yaml::read_file(path).map_err(|error| format!("{}: {error}", path.display()));
-    let mut editor = Editor { text: read(access)? };
 
-    for (name, hash) in read(tokens)?.lines().filter_map(|line| line.split_once(' ')) {
-        if let Some(present) = editor.get(&format!("tokens/{name}")) {
-            warn_if_other(name, &present, hash);
-        } else {
-            add(&mut editor, name, hash).ok_or_else(|| {
-                format!(
-                    "{}: cannot add `{name}: {hash}` to tokens; edit the file",
-                    access.display()
-                )
-            })?;
+    with_host_tokens(read(access)?, &read(tokens)?, access)
+}
+
+/// The text with the tokens of exactly these hosts, each with the role `admin`. Each line of
+/// `tokens` has a name and a hash.
+pub(super) fn with_host_tokens(text: String, tokens: &str, path: &Path) -> Result<String> {
+    let failed = |name: &str| format!("{}: cannot change the token {name}", path.display());
+    let tokens = Vec::from_iter(tokens.lines().filter_map(|line| line.split_once(' ')));
+    let mut editor = Editor { text };
+
+    // Additions come first, so that no list is ever empty.
+    for (name, hash) in &tokens {
+        set_token(&mut editor, name, hash).ok_or_else(|| failed(name))?;
+    }
+
+    for name in editor.names("tokens") {
+        if is_host_token(&editor, &name) && tokens.iter().all(|(current, _)| *current != name) {
+            let removed = editor.remove_key("tokens", &name);
+            removed.and_then(|()| revoke(&mut editor, "tokens", &name)).ok_or(failed(&name))?;
         }
     }
     Ok(editor.text)
 }
 
-fn warn_if_other(name: &str, present: &str, hash: &str) {
-    if !present.contains(hash) {
-        crate::say(&format!(
-            "      warning: the token {name} stays, and differs from the site's; if that host has \
-             the site's token, write {hash} in /etc/tocsin/access.yml\n"
-        ));
+/// Removes a name from the list `key` of every grant, and the grants that then apply to nobody.
+pub(super) fn revoke(editor: &mut Editor, key: &str, name: &str) -> Option<()> {
+    for index in (0..editor.names("grants").len()).rev() {
+        let path = |key: &str| format!("grants/{index}/{key}");
+        let Some(position) = editor.names(&path(key)).iter().position(|one| one == name) else {
+            continue;
+        };
+
+        let holders: usize = HOLDERS.iter().map(|key| editor.names(&path(key)).len()).sum();
+        if holders == 1 && editor.get(&path("anonymous")).is_none() {
+            editor.remove("grants", index)?;
+        } else {
+            editor.remove(&path(key), position)?;
+        }
     }
+    Some(())
 }
 
-fn add(editor: &mut Editor, name: &str, hash: &str) -> Option<()> {
+fn set_token(editor: &mut Editor, name: &str, hash: &str) -> Option<()> {
+    let path = format!("tokens/{name}");
+    match editor.get(&path) {
+        Some(present) if present.contains(hash) => return Some(()),
+        Some(_) => return editor.set(&path, &format!("{hash:?}")),
+        None => {}
+    }
+
     if editor.get("tokens").is_some() {
         editor.insert("tokens", name, &format!("{hash:?}"))?;
     } else {
         let newline = editor.newline();
         editor.text += &format!("{newline}tokens:{newline}  {name}: {hash:?}{newline}");
     }
+    editor.push("grants", &host_grant(name))
+}
 
-    editor.push("grants", &format!("{{roles: [admin], tokens: [{name}]}}"))
+/// A user's own token may have the prefix too, but hardly the same grant.
+fn is_host_token(editor: &Editor, name: &str) -> bool {
+    let mut grants = (0..).map_while(|index| editor.get(&format!("grants/{index}")));
+
+    name.starts_with(HOST_PREFIX) && grants.any(|grant| grant == host_grant(name))
+}
+
+fn host_grant(name: &str) -> String {
+    format!("{{roles: [admin], tokens: [{name}]}}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hosts_tokens_follow_the_site_and_all_other_text_stays() {
+        let with = |text: &str, tokens| with_host_tokens(text.into(), tokens, Path::new("a"));
+        let own = "tokens:\n  host-checks: c # Mine.\n\
+                   grants:\n- roles: [sender]\n  tokens: [host-checks]\n";
+
+        let before = with(own, "host-a 1\nhost-b 2\n").unwrap();
+        let after = with(&before, "host-b 3\n").unwrap();
+
+        assert_eq!(after, with(own, "host-b 3\n").unwrap());
+        assert_eq!(with(&after, "").unwrap(), own);
+    }
+
+    #[test]
+    fn a_grant_goes_with_its_last_holder() {
+        let text = "grants:\n\
+                    - {roles: [admin], users: ['ann']}\n\
+                    - {roles: [viewer], users: [ann, bob]}\n\
+                    - {roles: [sender], users: [ann], tokens: [ann]}\n";
+        let mut editor = Editor { text: text.into() };
+
+        revoke(&mut editor, "users", "ann").unwrap();
+
+        let expected = "grants:\n\
+                        - {roles: [viewer], users: [bob]}\n\
+                        - {roles: [sender], users: [], tokens: [ann]}\n";
+        assert_eq!(editor.text, expected);
+    }
 }

@@ -1,6 +1,7 @@
 //! The site's CA, and the hosts' certificates: issued here, or supplied by the site's own CA.
 
 use std::error::Error;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +9,8 @@ use std::time::Duration;
 use jiff::tz::Offset;
 use jiff::{Span, Timestamp, ToSpan as _};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
 };
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{ServerName, UnixTime};
@@ -79,6 +80,48 @@ impl Authority {
         Ok(Self { certificate, expires_at, source })
     }
 
+    /// A second certificate of the site's own CA, which vouches only for these names.
+    pub(super) fn for_browsers(&self, names: &[String], now: Timestamp) -> Result<Option<String>> {
+        let Source::Issued(issuer) = &self.source else { return Ok(None) };
+
+        let subtree = |name: &str| match name.parse::<IpAddr>() {
+            Ok(address) => {
+                let bits = if address.is_ipv4() { 32 } else { 128 };
+                GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(address, bits))
+            }
+            Err(_) => GeneralSubtree::DnsName(name.to_owned()),
+        };
+        let names = names.iter().map(String::as_str).chain(LOCAL_NAMES);
+        let constraints = NameConstraints {
+            permitted_subtrees: names.map(subtree).collect(),
+            excluded_subtrees: Vec::new(),
+        };
+
+        let sign = || -> Fallible<String> {
+            let mut params = authority_params(now)?;
+            params.name_constraints = Some(constraints);
+            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+            Ok(params.self_signed(issuer.key())?.pem())
+        };
+        sign().map(Some).map_err(|error| format!("cannot issue the CA for browsers: {error}"))
+    }
+
+    /// The host's present certificate, if this CA has issued it, and half of its life is left.
+    pub(super) fn young_certificate(
+        &self,
+        site: &Directory,
+        host: &Host,
+        names: &[String],
+        now: Timestamp,
+    ) -> Option<HostCertificate> {
+        let file = |name| site.read(&host.file(name)).ok().flatten();
+        let kept =
+            self.verified(host, file("tocsin.crt")?, file("tocsin.key")?, names, now).ok()?;
+
+        let is_young = now.duration_until(kept.expires_at).as_hours() > HOST_YEARS * 365 * 24 / 2;
+        (is_young && matches!(self.source, Source::Issued(_))).then_some(kept)
+    }
+
     /// A certificate that clients accept for all `names`.
     pub(super) fn certificate(
         &self,
@@ -102,6 +145,17 @@ impl Authority {
             }
         };
 
+        self.verified(host, chain, key, names, now)
+    }
+
+    fn verified(
+        &self,
+        host: &Host,
+        chain: String,
+        key: String,
+        names: &[String],
+        now: Timestamp,
+    ) -> Result<HostCertificate> {
         let pem = Pem::new(&chain, "the certificate");
         self.verify(&pem, &Pem::new(&key, "the key"), names, now).map_err(|error| {
             format!("clients would refuse the certificate of {host}: {}", causes(&*error))
@@ -133,16 +187,21 @@ fn own_authority(
     let key = key_pair(key)?;
     site.put("ca.key", key.serialize_pem());
 
-    // Later runs rebuild the issuer from these values, so its name must never change.
-    let mut params = params(Vec::new(), "Tocsin site CA", AUTHORITY_YEARS.years(), now)?;
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-
+    let params = authority_params(now)?;
     let certificate = match certificate {
         Some(certificate) => certificate,
         None => params.self_signed(&key)?.pem(),
     };
     Ok((certificate, Source::Issued(Box::new(Issuer::new(params, key)))))
+}
+
+/// Later runs rebuild the issuer from these values, so its name must never change.
+fn authority_params(now: Timestamp) -> Fallible<CertificateParams> {
+    let mut params = params(Vec::new(), "Tocsin site CA", AUTHORITY_YEARS.years(), now)?;
+
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params)
 }
 
 /// A host keeps its key, so that a renewal replaces only one file of a running service.

@@ -15,13 +15,15 @@ const PRIVATE: u32 = 0o700;
 pub(super) struct Directory {
     root: PathBuf,
     /// In the order of writing, so that an interrupted run leaves no hash without its password.
-    changes: Vec<(PathBuf, String)>,
+    /// A change without a text is a removal.
+    changes: Vec<(PathBuf, Option<String>)>,
 }
 
 impl Directory {
-    /// The directory must be absent or empty, or have the file `mark`.
+    /// The directory must have the file `mark`, or nothing but the user's folder `node`.
     pub(super) fn open(root: &Path, mark: &str) -> Result<Self> {
-        if !optional::list(root)?.is_empty() && !optional::may_exist(&root.join(mark)) {
+        let has_other_files = optional::list(root)?.iter().any(|path| !path.ends_with("node"));
+        if has_other_files && !optional::may_exist(&root.join(mark)) {
             return Err(format!(
                 "{} has other files, but no {mark}; name a new directory",
                 root.display()
@@ -35,15 +37,24 @@ impl Directory {
         self.root.join(name)
     }
 
-    /// The text that an earlier run has written.
+    /// The text of a file, with this run's changes.
     pub(super) fn read(&self, name: &str) -> Result<Option<String>> {
         let path = self.path(name);
+        if let Some((_, text)) = self.changes.iter().rfind(|(changed, _)| path.starts_with(changed))
+        {
+            return Ok(text.clone());
+        }
 
         optional::present(&path, yaml::read_file(&path))
     }
 
     pub(super) fn put(&mut self, name: &str, text: impl Into<String>) {
-        self.changes.push((self.path(name), text.into()));
+        self.changes.push((self.path(name), Some(text.into())));
+    }
+
+    /// Removes a file or a folder.
+    pub(super) fn remove(&mut self, name: &str) {
+        self.changes.push((self.path(name), None));
     }
 
     /// The text of a file that is created only once.
@@ -61,12 +72,22 @@ impl Directory {
         Ok(text)
     }
 
-    pub(super) fn commit(self) -> Result<()> {
+    pub(super) fn commit(&mut self) -> Result<()> {
         let failed = |path: &Path, error| format!("cannot write {}: {error}", path.display());
 
-        for (path, text) in &self.changes {
-            replace(path, text).map_err(|error| failed(path, error))?;
+        for (path, text) in self.changes.drain(..) {
+            let result = match text {
+                Some(text) => replace(&path, &text),
+                None if path.is_dir() => std::fs::remove_dir_all(&path),
+                None if path.exists() => std::fs::remove_file(&path),
+                None => Ok(()),
+            };
+            result.map_err(|error| failed(&path, error))?;
         }
+
+        // The user's alertmanager.yml belongs there.
+        let node = self.path("node");
+        std::fs::create_dir_all(&node).map_err(|error| failed(&node, error))?;
         std::fs::set_permissions(&self.root, PermissionsExt::from_mode(PRIVATE))
             .map_err(|error| failed(&self.root, error))
     }

@@ -10,8 +10,7 @@ use tocsin_service::yaml::{self, Field, Section};
 use super::Result;
 
 pub(super) const WEB_PORT: u16 = 9093;
-/// The port of a balancer that shares its host with a node.
-const SHARED_HOST_PORT: u16 = 9095;
+const NODES_MAX: usize = 7;
 
 /// A host's addresses. The other hosts use the first, which also names the host.
 #[derive(Clone, Debug)]
@@ -22,7 +21,12 @@ pub(super) struct Hosts {
     pub(super) nodes: Vec<Host>,
     pub(super) balancers: Vec<Host>,
     /// The names and virtual addresses that the balancers share.
-    shared: Vec<String>,
+    pub(super) shared: Vec<String>,
+}
+
+pub(super) struct RemovedHost {
+    pub(super) host: Host,
+    pub(super) was_node: bool,
 }
 
 /// Checks a name or an IP address.
@@ -69,7 +73,11 @@ impl Host {
 
     /// The path of one of the host's files, within the site.
     pub(super) fn file(&self, name: &str) -> String {
-        format!("hosts/{}/{name}", self.label())
+        format!("{}/{name}", self.folder())
+    }
+
+    pub(super) fn folder(&self) -> String {
+        format!("hosts/{}", self.label())
     }
 }
 
@@ -117,12 +125,27 @@ impl Hosts {
         if self.nodes.is_empty() {
             return Err("the site has no node; name the nodes with --nodes".into());
         }
+        if self.nodes.len() > NODES_MAX && !nodes.is_empty() {
+            return Err(format!("a cluster has at most {NODES_MAX} nodes"));
+        }
         if self.balancers.is_empty() && !self.shared.is_empty() {
             return Err(
                 "--address needs --balancers; give a node an address as HOST=ADDRESS".into()
             );
         }
         Ok(())
+    }
+
+    /// Removes the host that has this address from both roles.
+    pub(super) fn remove(&mut self, address: &str) -> Result<RemovedHost> {
+        let host = self.all().into_iter().find(|host| host.0.iter().any(|one| one == address));
+        let host = host.ok_or_else(|| format!("the site has no host {address}"))?;
+        let was_node = self.is_node(&host);
+
+        for role in [&mut self.nodes, &mut self.balancers] {
+            role.retain(|other| other.name() != host.name());
+        }
+        Ok(RemovedHost { host, was_node })
     }
 
     /// Each host once, also if it has both roles.
@@ -139,30 +162,23 @@ impl Hosts {
         names
     }
 
-    pub(super) fn balancer_port(&self, balancer: &Host) -> u16 {
-        let is_node = self.nodes.iter().any(|node| node.name() == balancer.name());
-
-        if is_node { SHARED_HOST_PORT } else { WEB_PORT }
+    /// All names and addresses of the site's certificates.
+    pub(super) fn names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        self.all().iter().for_each(|host| add_missing(&mut names, &self.names_of(host)));
+        names
     }
 
-    /// Where Prometheus sends its alerts.
-    pub(super) fn targets(&self) -> Vec<String> {
-        let at = |address, balancer| with_port(address, self.balancer_port(balancer));
+    pub(super) fn has_ipv6(&self) -> bool {
+        self.names().iter().any(|name| name.contains(':'))
+    }
 
-        match (self.balancers.first(), self.shared.first()) {
-            (None, _) => self.node_addresses(),
-            (Some(balancer), Some(shared)) => vec![at(shared, balancer)],
-            (Some(_), None) => self.balancers.iter().map(|one| at(one.name(), one)).collect(),
-        }
+    pub(super) fn is_node(&self, host: &Host) -> bool {
+        self.nodes.iter().any(|node| node.name() == host.name())
     }
 
     pub(super) fn node_addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| with_port(node.name(), WEB_PORT)).collect()
-    }
-
-    /// The web UI.
-    pub(super) fn url(&self) -> String {
-        format!("https://{}", self.targets()[0])
     }
 }
 

@@ -1,11 +1,15 @@
-//! `tocsin site`: writes the secrets, certificates and settings of a secure cluster into one
-//! directory. `tocsin-setup --site` installs a host's part of that directory.
+//! `tocsin site`: keeps the hosts, certificates, logins and settings of a secure cluster in one
+//! directory. The playbook `site` applies that directory, and `tocsin-setup --site` one host's part.
 
+pub(crate) mod access;
 mod authority;
+mod balancers;
 mod directory;
 mod hosts;
+mod people;
+mod playbook;
+mod report;
 mod settings;
-pub(crate) mod tokens;
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -15,19 +19,25 @@ use jiff::Timestamp;
 use tocsin_node::access::TokenHash;
 
 use crate::secret;
+use crate::service::flags_file::{Flag, FlagsFile};
+use crate::unit;
 use authority::{Authority, HostCertificate};
+use balancers::Entrances;
 use directory::Directory;
 use hosts::{Host, Hosts};
+use people::{People, UserFlags};
 
 type Result<T> = std::result::Result<T, String>;
 
 const HOSTS_FILE: &str = "site.yml";
+const FLAGS_FILE: &str = "tocsin-node";
+const BROWSER_CA_FILE: &str = "browser-ca.crt";
 
 /// The flags of `tocsin site`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Run the command again to add hosts or addresses. Every run renews the hosts' certificates, and
-keeps the CA, the keys, the secret and the logins.
+Run the command again after each edit in the directory, and then the playbook that it prints. A run
+without an edit renews the hosts' certificates.
 
 Example:
   tocsin site site --nodes 203.0.113.10,203.0.113.11,203.0.113.12 --balancers 203.0.113.20")]
@@ -43,6 +53,11 @@ pub(crate) struct Flags {
     /// Add names or virtual addresses that the balancers share; Prometheus and links use the first
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = hosts::address)]
     address: Vec<String>,
+    /// Remove hosts, with their keys and tokens
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', value_parser = hosts::address)]
+    remove: Vec<String>,
+    #[command(flatten)]
+    users: UserFlags,
     /// Use the certificates of your own CA: ca.crt, HOST.crt and HOST.key in this directory
     #[arg(long, value_name = "DIR")]
     certificates: Option<PathBuf>,
@@ -61,42 +76,102 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
 /// Changes no file unless all input is valid. Returns the report.
 fn write(flags: &Flags, now: Timestamp) -> Result<String> {
     let mut site = Directory::open(&flags.directory, HOSTS_FILE)?;
+    let has_edits = flags.users.is_given() || playbook::has_edits(&site)?;
+
     let stored = site.read(HOSTS_FILE)?.unwrap_or_default();
     let mut hosts = Hosts::parse(&stored, &site.path(HOSTS_FILE))?;
+    let removed = flags.remove.iter().map(|host| hosts.remove(host)).collect::<Result<Vec<_>>>()?;
     hosts.add(&flags.nodes, &flags.balancers, &flags.address)?;
     site.put(HOSTS_FILE, hosts.to_yaml());
+    removed.iter().for_each(|removed| site.remove(&removed.host.folder()));
 
-    let authority = Authority::open(&mut site, flags.certificates.as_deref(), now)?;
-    let mut report = format!("The CA is valid until {}.\n", date(authority.expires_at));
-    for host in hosts.all() {
-        let HostCertificate { chain, key, expires_at } =
-            authority.certificate(&site, &host, &hosts.names_of(&host), now)?;
+    // New certificates make the playbook change one node at a time, which no other edit needs.
+    let is_renewal = !has_edits && hosts.to_yaml() == stored;
+    let mut report = write_certificates(&mut site, &hosts, flags, is_renewal, now)?;
 
-        site.put(&host.file("tocsin.key"), key);
-        site.put(&host.file("tocsin.crt"), chain);
-        site.put(&host.file("ca.crt"), &authority.certificate);
-        report += &format!("The certificate of {host} is valid until {}.\n", date(expires_at));
-    }
+    let people = People::update(&mut site, &flags.users)?;
+    let entrances = balancers::write(&mut site, &hosts)?;
+    write_host_folders(&mut site, &hosts, &people, &entrances)?;
+    site.put("prometheus/prometheus.yml", settings::prometheus(&hosts, &entrances));
+    playbook::write_inventory(&mut site, &hosts)?;
 
-    add_host_settings(&mut site, &hosts)?;
-    site.put("prometheus/tocsin-ca.crt", &authority.certificate);
-    site.put("prometheus/prometheus.yml", settings::prometheus(&hosts));
-
-    let next_steps = next_steps(&site, &hosts);
     site.commit()?;
-    Ok(report + &next_steps)
+    playbook::add_revision(&mut site, now)?;
+
+    report += &report::next_steps(&site, &hosts, &people, &entrances);
+    report += flags.users.next_steps();
+    report.extend(removed.iter().map(|removed| report::after_removal(&site, removed)));
+    Ok(report)
 }
 
-fn add_host_settings(site: &mut Directory, hosts: &Hosts) -> Result<()> {
-    let secret = site.keep("cluster.secret", |_| secret::generate_line())?;
-    let access = site.keep("access.yml", |_| Ok(settings::ACCESS.to_owned()))?;
-    let web = site.keep("web.yml", |site| {
-        let admin = new_password(site, "admin.password")?;
-        let prometheus = new_password(site, "prometheus/tocsin.password")?;
-        Ok(settings::web(&admin, &prometheus))
-    })?;
+/// Returns a line about each certificate.
+fn write_certificates(
+    site: &mut Directory,
+    hosts: &Hosts,
+    flags: &Flags,
+    is_renewal: bool,
+    now: Timestamp,
+) -> Result<String> {
+    let authority = Authority::open(site, flags.certificates.as_deref(), now)?;
+    let mut report = report::validity("The CA", authority.expires_at);
 
+    for host in hosts.all() {
+        let names = hosts.names_of(&host);
+        let has_same_names = site.read(&host.file("names"))? == Some(names.join("\n") + "\n");
+        let kept = authority.young_certificate(site, &host, &names, now);
+
+        let HostCertificate { chain, key, expires_at } = match kept {
+            Some(kept) if has_same_names && !is_renewal => kept,
+            _ => authority.certificate(site, &host, &names, now)?,
+        };
+        site.put(&host.file("tocsin.key"), key);
+        site.put(&host.file("tocsin.crt"), chain);
+        site.put(&host.file("names"), names.join("\n") + "\n");
+        site.put(&host.file("ca.crt"), &authority.certificate);
+        report += &report::validity(&format!("The certificate of {host}"), expires_at);
+    }
+
+    site.put("prometheus/tocsin-ca.crt", &authority.certificate);
+    match authority.for_browsers(&hosts.names(), now)? {
+        Some(certificate) => site.put(BROWSER_CA_FILE, certificate),
+        None => site.remove(BROWSER_CA_FILE),
+    }
+    Ok(report)
+}
+
+fn write_host_folders(
+    site: &mut Directory,
+    hosts: &Hosts,
+    people: &People,
+    entrances: &Entrances,
+) -> Result<()> {
+    let secret = site.keep("cluster.secret", |_| secret::generate_line())?;
+    let tokens = host_tokens(site, hosts)?;
+    let access_path = site.path(people::ACCESS_FILE);
+    let access = access::with_host_tokens(people.access.text.clone(), &tokens, &access_path)?;
+    let (flags, flags_file) = node_flags(site, entrances)?;
+
+    for host in hosts.all() {
+        site.put(&host.file("addresses"), host.addresses().join("\n") + "\n");
+        site.put(&host.file("peers"), settings::peers(hosts));
+        site.put(&host.file("host-login.yml"), settings::host_login(&host));
+        site.put(&host.file(people::WEB_FILE), &people.web.text);
+    }
+
+    for node in &hosts.nodes {
+        site.put(&node.file("cluster.secret"), &secret);
+        site.put(&node.file(people::ACCESS_FILE), &access);
+        site.put(&node.file("tokens"), &tokens);
+        site.put(&node.file("flags"), &flags);
+        site.put(&node.file(FLAGS_FILE), &flags_file);
+    }
+    Ok(())
+}
+
+/// A line with the name and the hash of each host's token.
+fn host_tokens(site: &mut Directory, hosts: &Hosts) -> Result<String> {
     let mut tokens = String::new();
+
     for host in hosts.all() {
         let file = host.file("host.token");
         let token = site.keep(&file, |_| secret::generate_line())?;
@@ -104,55 +179,24 @@ fn add_host_settings(site: &mut Directory, hosts: &Hosts) -> Result<()> {
             format!("{} is too short; delete it to get a new token", site.path(&file).display())
         })?;
 
-        tokens += &format!("host-{} {hash}\n", host.label());
+        tokens += &format!("{}{} {hash}\n", access::HOST_PREFIX, host.label());
     }
-
-    for host in hosts.all() {
-        site.put(&host.file("addresses"), host.addresses().join("\n") + "\n");
-        site.put(&host.file("peers"), settings::peers(hosts));
-        site.put(&host.file("host-login.yml"), settings::host_login(&host));
-        site.put(&host.file("web.yml"), &web);
-    }
-    for node in &hosts.nodes {
-        site.put(&node.file("cluster.secret"), &secret);
-        site.put(&node.file("access.yml"), &access);
-        site.put(&node.file("tokens"), &tokens);
-        site.put(&node.file("flags"), settings::node_flags(hosts));
-    }
-    for balancer in &hosts.balancers {
-        site.put(&balancer.file("lb.yml"), settings::balancer(hosts, balancer));
-    }
-    Ok(())
+    Ok(tokens)
 }
 
-/// Returns the password's hash.
-fn new_password(site: &mut Directory, file: &str) -> Result<String> {
-    let password = site.keep(file, |_| secret::generate_line())?;
+/// The nodes' flags: one on each line for `tocsin-setup --site`, and as a flags file.
+fn node_flags(site: &mut Directory, entrances: &Entrances) -> Result<(String, String)> {
+    let text = site.keep(FLAGS_FILE, |_| Ok(settings::FLAGS.to_owned()))?;
+    let file = FlagsFile::parse(&site.path(FLAGS_FILE), text.into_bytes())?;
+    let own = Flag::list_in(&unit::variables(&file.text));
 
-    tocsin_service::web::hash(password.trim())
-        .ok_or_else(|| format!("{} must have 1 to 72 bytes", site.path(file).display()))
-}
+    let mut flags = Flag::list(settings::node_flags(entrances));
+    flags.retain(|flag| own.iter().all(|other| other.name() != flag.name()));
+    flags.extend(own.into_iter().filter(|flag| !crate::setup::IDENTITY.contains(&flag.name())));
 
-fn date(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%d").to_string()
-}
-
-fn next_steps(site: &Directory, hosts: &Hosts) -> String {
-    let path = |name| site.path(name).display().to_string();
-    let setup = |role, host: &Host| format!("  sudo tocsin-setup {role} --site {}\n", host.label());
-    let nodes = hosts.nodes.iter().map(|node| setup("node", node));
-    let balancers = hosts.balancers.iter().map(|balancer| setup("lb", balancer));
-
-    format!(
-        "\nCopy each folder of {} to its host only, and run there, on one host at a time:\n{}\
-         On a new node, add --config with your alertmanager.yml.\n\n\
-         Prometheus' settings: {}\n\
-         Web UI: {}, as the user admin with the password in {}\n\
-         Keep this directory safe, with your backups: it has the keys to the whole cluster.\n",
-        path("hosts"),
-        String::from_iter(nodes.chain(balancers)),
-        path("prometheus"),
-        hosts.url(),
-        path("admin.password"),
-    )
+    // A flags file that was copied from an open cluster would break every link.
+    let word =
+        |flag: &Flag| flag.as_one_word().replace("external-url=http:", "external-url=https:");
+    let words = Vec::from_iter(flags.iter().map(word));
+    Ok((words.join("\n") + "\n", String::from_utf8_lossy(&file.with_words(&words)).into_owned()))
 }

@@ -1,10 +1,15 @@
 //! The texts of a site's configuration files. Their paths are those that `tocsin-setup` installs.
 
-use super::hosts::{Host, Hosts, with_port};
+use super::balancers::Entrances;
+use super::hosts::{Host, Hosts};
 
-const STATS_PORT: u16 = 8404;
+/// The first text of the site's flags file.
+pub(super) const FLAGS: &str = "\
+# Further flags and variables of all nodes. `tocsin site` adds the flags for TLS, logins and links.
+ARGS=\"--notify.style=readable\"
+";
 
-/// `tocsin-setup` adds the hosts' tokens.
+/// Each node's copy also has the hosts' tokens.
 pub(super) const ACCESS: &str = "\
 grants:
   - {roles: [admin], users: [admin]}
@@ -38,22 +43,18 @@ pub(super) fn peers(hosts: &Hosts) -> String {
     hosts.nodes.iter().map(|node| format!("{node}\n")).collect()
 }
 
-/// The flags of a node's first setup.
-pub(super) fn node_flags(hosts: &Hosts) -> String {
-    format!(
-        "\
---cluster.require-auth
---web.config.file=/etc/tocsin/web.yml
---web.access-file=/etc/tocsin/access.yml
---web.external-url={}
---notify.style=readable
-",
-        hosts.url()
-    )
+/// The flags that every node gets, unless the site's flags file has them.
+pub(super) fn node_flags(entrances: &Entrances) -> [String; 4] {
+    [
+        "--cluster.require-auth".to_owned(),
+        "--web.config.file=/etc/tocsin/web.yml".to_owned(),
+        "--web.access-file=/etc/tocsin/access.yml".to_owned(),
+        format!("--web.external-url={}", entrances.url()),
+    ]
 }
 
-pub(super) fn balancer(hosts: &Hosts, balancer: &Host) -> String {
-    let port = hosts.balancer_port(balancer);
+/// The first text of the site's `lb.yml`.
+pub(super) fn balancer(hosts: &Hosts) -> String {
     let servers = (1..).zip(hosts.node_addresses()).map(|(number, address)| {
         format!(
             "      - name: alertmanager{number}
@@ -64,10 +65,10 @@ pub(super) fn balancer(hosts: &Hosts, balancer: &Host) -> String {
     });
 
     format!(
-        r#"# Written by `tocsin site`. tocsin-setup keeps your edits. All keys: tocsin-lb.yml(5).
+        r#"# Edit this file in the site. `tocsin site` sets the servers. All keys: tocsin-lb.yml(5).
 frontends:
   - name: alertmanager_frontend
-    bind: ["*:{port}"]
+    bind: ["*:9093"]
     tls: {{cert_file: /etc/tocsin/tocsin.crt, key_file: /etc/tocsin/tocsin.key}}
 
 backends:
@@ -77,7 +78,7 @@ backends:
 {}
 stats:
   bind:
-    - address: "*:{STATS_PORT}"
+    - address: "*:8404"
       tls: {{cert_file: /etc/tocsin/tocsin.crt, key_file: /etc/tocsin/tocsin.key}}
   basic_auth: {{users_file: /etc/tocsin/web.yml}}
   admin: {{mode: token, token_file: /etc/tocsin/host.token}}
@@ -86,7 +87,7 @@ stats:
     )
 }
 
-pub(super) fn prometheus(hosts: &Hosts) -> String {
+pub(super) fn prometheus(hosts: &Hosts, entrances: &Entrances) -> String {
     let connection = |indent: usize, targets: Vec<String>| {
         let lines = [
             &format!("static_configs: [{{targets: {targets:?}}}]"),
@@ -99,9 +100,8 @@ pub(super) fn prometheus(hosts: &Hosts) -> String {
     let job = |name, targets| format!("  - job_name: {name}\n    {}\n", connection(4, targets));
 
     let mut jobs = job("tocsin", hosts.node_addresses());
-    if !hosts.balancers.is_empty() {
-        let stats = hosts.balancers.iter().map(|balancer| with_port(balancer.name(), STATS_PORT));
-        jobs += &job("tocsin-lb", stats.collect());
+    if !entrances.stats.is_empty() {
+        jobs += &job("tocsin-lb", entrances.stats.clone());
     }
 
     format!(
@@ -116,6 +116,6 @@ rule_files:
 
 scrape_configs:
 {jobs}",
-        connection(6, hosts.targets())
+        connection(6, entrances.targets.clone())
     )
 }

@@ -42,6 +42,13 @@ pub(crate) fn run(wanted: &SetupFlags) -> Result<(String, String), LbError> {
     update(text, wanted, hash.as_deref())
 }
 
+/// The text of an `lb.yml` with the wanted servers and addresses. Comments and layout stay.
+/// # Errors
+/// On a mistake in the text, and if another setting would change too.
+pub fn edit_config(text: String, wanted: &SetupFlags) -> Result<String, LbError> {
+    update(text, wanted, None).map(|(text, _changes)| text)
+}
+
 fn hash_of_password() -> Result<String, LbError> {
     let line = io::stdin().lines().next().and_then(Result::ok).unwrap_or_default();
     tocsin_service::web::hash(&line)

@@ -32,7 +32,7 @@ pub use connections::client_network;
 pub use gate::{BasicLogin, Gate, GateError};
 pub use settings::{ClientAuth, RateLimit, TlsSettings, WebSettings};
 pub use tls::TlsError;
-pub use users::{Passwords, UserList, hash, is_hash, users};
+pub use users::{Passwords, UserList, hash, is_hash, is_hash_of, users};
 
 /// What clients may use. The defaults are those of the node and of the balancer's pages.
 #[derive(Debug, Clone)]

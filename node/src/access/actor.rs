@@ -106,6 +106,9 @@ impl Actor {
         let name = role.as_str();
         let scopes = Vec::from_iter(self.rights.scopes(role).map(ToString::to_string)).join(" or ");
         match role {
+            _ if scopes.is_empty() && matches!(identity, Principal::Anonymous) => format!(
+                "{identity} lacks the role {name}; log in, or use sudo on a host of the site"
+            ),
             _ if scopes.is_empty() => {
                 format!("{identity} lacks the role {name}, which --web.access-file can grant")
             }

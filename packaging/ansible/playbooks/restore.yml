@@ -118,6 +118,7 @@
           tocsin.cluster.plan:
             service: "{{ tocsin_lb_service }}"
             address: "{{ tocsin_own_address }}"
+            overwrite: true
           register: tocsin_lb_plan
 
         - name: Apply the balancer's files

@@ -9,7 +9,7 @@
   tasks:
     - name: Check the configuration directory
       ansible.builtin.assert:
-        that: (tocsin_source ~ '/node/alertmanager.yml') is file
+        that: (tocsin_source ~ '/node/alertmanager.yml') is file or tocsin_is_site | default(false)
         fail_msg: >-
           {{ tocsin_source }}/node/alertmanager.yml is missing. Create it, or set tocsin_config_dir.
         quiet: true
@@ -64,8 +64,20 @@
         loop_var: tocsin_step
       when: (tocsin_node_plans + tocsin_lb_plans) | map(attribute='is_installed') is not all
 
+    # First on all hosts, so that no other copy of the site reverts an interrupted run.
+    - name: Record the site's revision
+      ansible.builtin.copy:
+        content: "{{ tocsin_site.revision }}\n"
+        dest: /var/lib/tocsin-setup/site-revision
+        mode: "0600"
+      changed_when: false
+      diff: false
+      when: tocsin_is_site | default(false)
+
     - name: Provide the cluster secret
       ansible.builtin.include_tasks: tasks/secret.yml
+      vars:
+        tocsin_seed_file: "{{ tocsin_source ~ '/cluster.secret' if tocsin_is_site | default(false) else '' }}"
       when: tocsin_node_plans | map(attribute='has_secret') is not all
 
     - name: Let the balancers use both the old and the new node settings during the change
@@ -124,6 +136,7 @@
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
+    # A node that a site no longer lists is absent until somebody forgets it.
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
       vars:
@@ -131,7 +144,7 @@
         tocsin_required_nodes: >-
           {{ ([tocsin_own_address] + tocsin_node_plans | map(attribute='addresses') | list
           + (tocsin_links | map(attribute='serving') | list if tocsin_is_balancer else [])) | flatten
-          if tocsin_left_out | intersect(tocsin_all_nodes) else [] }}
+          if tocsin_left_out | intersect(tocsin_all_nodes) or tocsin_is_site | default(false) else [] }}
 
     - name: List the hosts that were skipped
       ansible.builtin.debug:

@@ -201,7 +201,8 @@ impl Miss {
                  belongs in the `tls_config` of `--http.config.file`."
             }
             Self::Status(401 | 403) => {
-                "Give a viewer's credentials with `--http.config.file`, or in the URL."
+                "On a host of a site, run `sudo tocsin doctor` without a URL. Elsewhere, give a \
+                 viewer's credentials with `--http.config.file`, or in the URL."
             }
             Self::Status(300..=399) => {
                 "Redirects are not followed. Use the URL that the server redirects to."

@@ -187,8 +187,9 @@ impl Finding {
                 file,
                 &format!("A certificate of {user} {state}."),
                 &format!("The certificate in use, loaded from {file}, is valid until {end}."),
-                "Replace the certificate and its key, or add a new CA to a file of CAs. Nodes \
-                 load the new files automatically; a balancer needs a reload.",
+                "With a site, run `tocsin site`, and apply the site. Otherwise, replace the \
+                 certificate and its key, or add a new CA to a file of CAs. Nodes load the new \
+                 files automatically; a balancer needs a reload.",
             )
         })
     }

@@ -48,6 +48,12 @@ pub fn hash(password: &str) -> Option<String> {
     takes.then(|| bcrypt::hash(password, 10).ok()).flatten()
 }
 
+/// Whether `hash` is a bcrypt hash of the password. No event loop may call this function.
+#[must_use]
+pub fn is_hash_of(password: &str, hash: &str) -> bool {
+    bcrypt::verify(password, hash).unwrap_or(false)
+}
+
 /// Name and password of an `Authorization` header of the scheme `Basic`.
 pub(super) fn credentials(value: &str) -> Option<(String, String)> {
     let (scheme, encoded) = value.split_once(' ')?;

@@ -84,16 +84,45 @@ impl Editor {
         let list = self.find(path).filter(|list| list.shape == Shape::List)?;
         let Range { start, end } = list.children.get(index)?.bytes;
 
-        let bytes = if list.is_flow {
+        let start = if list.is_flow { start } else { self.dash_before(start)? };
+        self.cut(start..end, list.is_flow);
+        Some(())
+    }
+
+    /// Removes a key from the mapping at `path`, which must not begin on the line of a dash.
+    pub fn remove_key(&mut self, path: &str, key: &str) -> Option<()> {
+        let map = self.find(path).filter(|map| map.shape == Shape::Map)?;
+        let key = Shape::Scalar(key.to_owned());
+        let entry = map.children.chunks(2).find(|entry| entry[0].shape == key)?;
+
+        self.cut(entry[0].bytes.start..entry.get(1)?.bytes.end, map.is_flow);
+        Some(())
+    }
+
+    /// The keys of the mapping at `path`, or the items of its list. Anything but a scalar is empty.
+    #[must_use]
+    pub fn names(&self, path: &str) -> Vec<String> {
+        let Some(parent) = self.find(path) else { return Vec::new() };
+        let step = if parent.shape == Shape::Map { 2 } else { 1 };
+
+        let name = |child: Located| match child.shape {
+            Shape::Scalar(text) => text,
+            _ => String::new(),
+        };
+        parent.children.into_iter().step_by(step).map(name).collect()
+    }
+
+    /// Removes an entry with its comma, or with its lines.
+    fn cut(&mut self, Range { start, end }: Range<usize>, is_flow: bool) {
+        let bytes = if is_flow {
             let rest = &self.text[end..];
             let rest = rest.trim_start().strip_prefix(',').unwrap_or(rest);
             start..self.text.len() - rest.trim_start_matches(' ').len()
         } else {
             let next_line = self.text[end..].find('\n').map_or(self.text.len(), |at| end + at + 1);
-            self.line_start(self.dash_before(start)?)..next_line
+            self.line_start(start)..next_line
         };
         self.text.replace_range(bytes, "");
-        Some(())
     }
 
     /// The line ending that the text uses.

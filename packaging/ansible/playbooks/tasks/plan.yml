@@ -3,6 +3,7 @@
   tocsin.cluster.plan:
     service: "{{ tocsin_lb_service }}"
     address: "{{ tocsin_own_address }}"
+    overwrite: "{{ tocsin_overwrite | default(false) }}"
   register: tocsin_lb_plan
   check_mode: false
   when: tocsin_is_balancer
@@ -18,6 +19,7 @@
   tocsin.cluster.plan:
     service: "{{ tocsin_node_service }}"
     address: "{{ tocsin_own_address }}"
+    overwrite: "{{ tocsin_overwrite | default(false) }}"
     balancers: >-
       {{ dict(tocsin_playing_balancers | zip(tocsin_playing_balancers
       | map('extract', hostvars, ['tocsin_lb_servers', 'content']))) }}

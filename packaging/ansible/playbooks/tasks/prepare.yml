@@ -21,6 +21,15 @@
   when: (tocsin_source | realpath).startswith(item ~ '/')
   run_once: true
 
+- name: Check that the site is complete, and has this host's CA
+  tocsin.cluster.check_site:
+    files: >-
+      {{ lookup('tocsin.cluster.files', tocsin_source, 'host' if tocsin_is_node else 'lb',
+      inventory_hostname) }}
+  register: tocsin_site
+  check_mode: false
+  when: tocsin_is_site | default(false)
+
 - name: Copy the installer
   ansible.builtin.import_tasks: begin.yml
 

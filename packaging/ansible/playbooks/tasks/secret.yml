@@ -1,6 +1,6 @@
 ---
-# The secret exists only on the nodes, so no run can bring back a rotated one. Nodes outside
-# --limit are asked too.
+# The nodes' secret wins, so no run can bring back a rotated one. Nodes outside --limit are asked
+# too. A site's secret only seeds a new cluster.
 - name: Look for the cluster secret
   ansible.builtin.command:
     argv: [sh, -c, '[ ! -e "$0" ] || cat "$0"', "{{ tocsin_secret_path }}"]
@@ -35,7 +35,8 @@
   ansible.builtin.copy:
     content: >
       {{ tocsin_secrets.results | map(attribute='stdout', default='') | select | first
-      | default(tocsin_new_secret.stdout) }}
+      | default(lookup('file', tocsin_seed_file) if tocsin_seed_file | default('')
+      else tocsin_new_secret.stdout | default('')) }}
     dest: "{{ tocsin_secret_path }}"
     group: tocsin
     mode: "0640"

@@ -59,6 +59,8 @@ class Service:
         self.files: tree.Files = {
             name: base64.b64decode(content) for name, content in packed.get("files", {}).items()
         }
+        # Of a site, the oldest first.
+        self.revisions: List[str] = packed.get("revisions", [])
         self.flags_file: Optional[Path] = None
         # With the node's own addresses and peers; known after a preview.
         self.merged_flags_file: Optional[Path] = None

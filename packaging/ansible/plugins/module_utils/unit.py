@@ -17,6 +17,10 @@ def is_running(role: str) -> bool:
     return show(role, "ActiveState") in ("active", "reloading")
 
 
+def is_in_use(role: str) -> bool:
+    return is_running(role) or show(role, "UnitFileState") == "enabled"
+
+
 def flags_file(role: str) -> Path:
     """The unit reads both files, and the file in /etc/sysconfig wins."""
     path = Path(f"/etc/sysconfig/tocsin-{role}")

@@ -8,7 +8,7 @@ import json
 from pathlib import Path
 from typing import Dict, Iterator, List
 
-from ..module_utils import balancer, bridge, contact, links, package, tree, unit
+from ..module_utils import balancer, bridge, contact, links, package, site, tree, unit
 from ..module_utils.endpoint import Endpoint
 from ..module_utils.host import CONFIG, INSTALLED, Failure, Json, output, read, run, serve
 from ..module_utils.service import (
@@ -26,8 +26,13 @@ READING_FLAGS = ("--config.teams", "--config.team-label", "--config.expand-env")
 MATCHER_MODES = ("classic-mode", "utf8-strict-mode")
 
 
-def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes: bool) -> Json:
+def plan(
+    service: Json, address: str, balancers: Dict[str, str], compare_routes: bool, overwrite: bool
+) -> Json:
     wanted = Service(service)
+    if wanted.revisions:
+        site.refuse_node_without_routes(wanted)
+
     package.refuse_downgrade(wanted.package)
     is_installed = INSTALLED.exists()
     is_running = unit.is_running(wanted.role)
@@ -48,6 +53,9 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
     files = tree.changes(wanted.files, wanted.deletions)
     if wanted.role == "lb" and read(CONFIG / "lb.yml") != read(wanted.overlay / "lb.yml"):
         files.setdefault("lb.yml", "change" if is_installed else "add")
+
+    if wanted.revisions and not overwrite:
+        site.refuse_unknown_settings(wanted, files, list(setting_lines(present, future)))
 
     action = action_of(wanted.role, setup, bool(files)) if is_running else "start"
     changes = [*file_lines(files), *setting_lines(present, future), *setup_lines(setup)]
@@ -72,7 +80,7 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
 def keeps_firewall_restricted(service: Service) -> bool:
     if any(option.startswith("--firewall") for option in service.options):
         return False
-    return unit.is_running(service.role) or unit.show(service.role, "UnitFileState") == "enabled"
+    return unit.is_in_use(service.role)
 
 
 def refuse_unguarded_rules(setup: SetupRun) -> None:
@@ -247,4 +255,5 @@ if __name__ == "__main__":
         address={"required": True},
         balancers={"type": "dict", "default": {}, "no_log": True},
         compare_routes={"type": "bool", "default": False},
+        overwrite={"type": "bool", "default": False},
     )

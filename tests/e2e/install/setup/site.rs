@@ -8,6 +8,7 @@ use crate::harness::node::Node;
 use crate::harness::tocsin::tocsin;
 
 const HOSTS: &str = "--nodes 203.0.113.10,203.0.113.11 --balancers 203.0.113.20";
+const PASSWORD: &str = "correct horse";
 const OWN_FOLDER: &str = "site/hosts/203.0.113.10";
 
 impl Host {
@@ -24,8 +25,11 @@ impl Host {
     /// Runs `tocsin site`, and returns its output.
     #[track_caller]
     fn site(&self, words: &str, code: i32) -> String {
+        fs::write(self.path("input"), format!("{PASSWORD}\n")).expect("written");
+
         let mut command = tocsin();
         command.current_dir(self.path("")).arg("site").args(words.split(' '));
+        command.stdin(fs::File::open(self.path("input")).expect("written"));
         let output = command.output().expect("the binary runs");
 
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
@@ -116,7 +120,7 @@ fn a_node_from_the_site_admits_the_host_token_and_nobody_else() {
 }
 
 #[test]
-fn a_later_setup_replaces_only_certificates_and_peers() {
+fn a_later_setup_keeps_what_was_edited_on_the_host() {
     let host = Host::with_site();
     host.install_site();
     let access = host.read("etc/tocsin/access.yml").replace("[admin]}", "[admin, ann]}");
@@ -131,7 +135,8 @@ fn a_later_setup_replaces_only_certificates_and_peers() {
     let before = (kept.each_ref().map(|file| host.read(file)), host.read("etc/tocsin/tocsin.crt"));
 
     host.site("site", 0);
-    assert!(host.install_site().contains("differs from the site's"));
+    let said = host.install_site();
+    assert!(said.contains("secret stays") && said.contains("access.yml has edits"), "{said}");
     assert!(!host.site_file("calls").contains("systemctl restart"));
     assert_eq!(kept.each_ref().map(|file| host.read(file)), before.0);
     assert_ne!(host.read("etc/tocsin/tocsin.crt"), before.1);
@@ -194,13 +199,118 @@ fn prometheus_sends_to_the_shared_address_or_else_to_every_balancer() {
 
     for (words, targets) in [
         ("site --balancers 203.0.113.11", r#"["203.0.113.20:9093", "203.0.113.11:9095"]"#),
-        ("site --address Alerts.example", r#"["alerts.example:9093"]"#),
+        ("site --remove 203.0.113.20 --address Alerts.example", r#"["alerts.example:9095"]"#),
+        ("site --remove 203.0.113.11 --balancers 203.0.113.21", r#"["alerts.example:9093"]"#),
     ] {
         host.site(words, 0);
         let settings = host.site_file("site/prometheus/prometheus.yml");
 
         assert!(settings.contains(&format!("- static_configs: [{{targets: {targets}}}]")));
     }
+}
+
+#[test]
+fn balancers_with_one_address_share_a_port_that_never_moves() {
+    let host = Host::with_site();
+    let said = host.site("site --balancers 203.0.113.11 --address 203.0.113.25", 1);
+    assert!(said.contains("203.0.113.20 would move from port 9093 to 9095"), "{said}");
+
+    host.site("new --nodes n1 --balancers n1,lb2 --address 2001:db8::25", 0);
+    host.site("new --remove n1 --nodes n2", 0);
+    let config = host.site_file("new/hosts/lb2/lb.yml");
+    assert!(config.contains(r#""[::]:9095""#) && config.contains(r#""[::]:8404""#), "{config}");
+}
+
+#[test]
+fn a_changed_login_reaches_a_host_whose_logins_were_not_edited() {
+    let host = Host::with_site();
+    let installed = || host.read("etc/tocsin/web.yml") + &host.read("etc/tocsin/access.yml");
+    host.install_site();
+    let first = installed();
+    let certificate = host.read("etc/tocsin/tocsin.crt");
+
+    host.site("site --add-user ann=responder", 0);
+    assert!(!host.install_site().contains("has edits"));
+    assert!(installed().contains(r#"{roles: [responder], users: ["ann"]}"#), "{}", installed());
+    assert!(host.site("site --add-user ann=admin", 1).contains("already has the user"));
+
+    host.site("site --remove-user ann", 0);
+    host.install_site();
+    assert_eq!((installed(), host.read("etc/tocsin/tocsin.crt")), (first.clone(), certificate));
+
+    assert!(!host.site("site --set-password admin", 0).contains("warning"));
+    host.install_site();
+    assert_eq!(host.site_file("site/admin.password").trim(), PASSWORD);
+    assert_ne!(installed(), first);
+}
+
+#[test]
+fn a_password_file_that_disagrees_with_its_hash_is_named_and_neither_changes() {
+    let host = Host::with_site();
+    let web = host.site_file("site/web.yml");
+    fs::write(host.path("site/admin.password"), "other\n").unwrap();
+
+    let said = host.site("site", 0);
+
+    assert!(said.contains("warning: site/admin.password is not the password"), "{said}");
+    assert!(!said.contains("with the password in"), "{said}");
+    assert_eq!(host.site_file("site/web.yml"), web);
+    assert_eq!(host.site_file("site/admin.password"), "other\n");
+}
+
+#[test]
+fn a_removed_host_returns_from_no_file_that_was_copied_back() {
+    let host = Host::with_site();
+    host.install_site();
+    fs::write(host.path("site/access.yml"), host.read("etc/tocsin/access.yml")).unwrap();
+    fs::write(host.path("site/tocsin-node"), host.read(FLAGS_FILE)).unwrap();
+
+    let said = host.site("site --remove 203.0.113.11", 0);
+    host.site("site --nodes 203.0.113.12", 0);
+    host.install_site();
+
+    assert!(["Stop it", "cluster forget", "rotate_secret"].iter().all(|it| said.contains(it)));
+    assert!(!host.path("site/hosts/203.0.113.11").exists());
+    for text in [
+        host.read(FLAGS_FILE),
+        host.read("etc/tocsin/access.yml"),
+        host.site_file("site/hosts/203.0.113.10/tocsin-node"),
+        host.site_file("site/hosts/203.0.113.20/lb.yml"),
+        host.site_file("site/inventory/hosts.yml"),
+    ] {
+        assert!(!text.contains("203.0.113.11"), "{text}");
+    }
+}
+
+#[test]
+fn a_site_with_another_authority_is_refused_until_it_also_has_the_hosts() {
+    let host = Host::with_site();
+    host.install_site();
+    fs::remove_dir_all(host.path("site")).unwrap();
+    host.site(&format!("site {HOSTS}"), 0);
+    let folder = host.path(OWN_FOLDER).display().to_string();
+
+    host.ends_with(&["node", "--site", &folder], 1, "another CA");
+
+    let both = host.site_file("site/ca.crt") + &host.read("etc/tocsin/ca.crt");
+    fs::write(host.path("site/ca.crt"), &both).unwrap();
+    host.site("site", 0);
+    host.install_site();
+    assert_eq!(host.read("etc/tocsin/ca.crt"), both);
+
+    host.put("var/lib/tocsin-setup/site-revision", "2030-01-01T00:00:00Z");
+    host.ends_with(&["node", "--site", &folder], 1, "the playbook site manages this host");
+}
+
+#[test]
+fn an_open_node_gets_https_links_and_advice_with_sudo() {
+    let host = Host::with_site();
+    host.succeeds(&["--", "--web.external-url=http://alerts.example:9093"]);
+
+    let said = host.install_site();
+
+    assert!(host.read(FLAGS_FILE).contains("--web.external-url=https://alerts.example:9093"));
+    assert!(said.contains("sudo tocsin amtool config reload"), "{said}");
 }
 
 #[test]
@@ -211,6 +321,10 @@ fn bad_input_changes_no_site() {
     assert!(host.site("site --nodes node3:9093", 1).contains("without a port"));
     assert!(host.site("site --nodes ../node3", 1).contains("neither a host name"));
     assert!(host.site("new --balancers lb1", 1).contains("the site has no node"));
+    assert!(host.site("site --nodes a,b,c,d,e,f", 1).contains("at most 7 nodes"));
+    assert!(host.site("site --remove node3", 1).contains("has no host node3"));
+    assert!(host.site("site --add-user ann=boss", 1).contains("NAME=responder"));
+    assert!(host.site("site --remove-user ann", 1).contains("it has admin, prometheus"));
     assert!(host.site("root --nodes node1", 1).contains("has other files"));
     assert_eq!(host.site_file("site/site.yml"), before);
 }
