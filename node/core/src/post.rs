@@ -348,7 +348,13 @@ fn missed_outage(post: Span, stored: &Times, arrival: &Arrival) -> Option<Missed
     if post.start < post.end && quiet_since(stored) < starts_at {
         Some(post.missed(now))
     } else if was_late {
-        Some(MissedOutage { was_late, stage: Stage::Confirmed, ..post.missed(now) })
+        // An outage that another replica has posted first may have been notified since its start.
+        let start = if is_revived { post.start.min(Span::of(stored).start) } else { post.start };
+        Some(MissedOutage {
+            was_late,
+            stage: Stage::Confirmed,
+            ..Span { start, ..post }.missed(now)
+        })
     } else {
         stored.continuity.missed_outage.map(|outage| confirm(outage, post, stored, now))
     }

@@ -137,7 +137,7 @@ impl Ledger {
     pub fn closing_tick(&self) -> Option<Timestamp> {
         let keeps_open = |hash: &AlertHash| self.may_be_in_incident(*hash) || self.owes(*hash);
 
-        Some(self.sent.as_ref()?.tick).filter(|_| !self.rows.keys().any(keeps_open))
+        (!self.rows.keys().any(keeps_open)).then_some(self.sent.as_ref()?.tick)
     }
 
     /// The moment of the last confirmed message.

@@ -221,6 +221,16 @@ fn the_resolution_of_an_earlier_outage_changes_nothing() {
 }
 
 #[test]
+fn a_replicas_late_post_belongs_to_the_outage_that_its_peer_has_posted() {
+    let by_peer = NEW.evaluator(&[(0, 0, 240), (60, 0, 60)]);
+
+    let times = by_peer.evaluator(&[(68, 8, 308), (68, 8, 68)]).times();
+
+    let outage = times.continuity.missed_outage.unwrap();
+    assert_eq!(outage.starts_at.at_face_value(), at(0), "so the ledger knows the outage");
+}
+
+#[test]
 fn a_late_copy_of_a_firing_post_revives_nothing() {
     let resolved = NEW.evaluator(&[(75, 0, 315), (88, 13, 328), (90, 0, 90), (103, 13, 103)]);
     let fires = |start, end| resolved.evaluator(&[(105, start, end)]).fires();

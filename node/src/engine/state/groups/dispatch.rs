@@ -143,7 +143,7 @@ impl Dispatch {
             }
 
             let is_own = || {
-                let mut own = known.active.own_integrations(receiver).into_iter();
+                let mut own = known.active.own_integrations(receiver).iter();
                 own.any(|one| one.addressee.kind == stored.addressee.kind)
             };
             followed.quiet.extend(self.follow_close((key, receiver), &ledger, is_own, known));
