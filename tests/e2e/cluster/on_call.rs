@@ -307,7 +307,7 @@ fn all_nodes_reload_or_none_and_all_show_the_same_warning() {
     warned(false);
 
     topology.nodes[2].kill();
-    eventually("the node is missed", SOON, || banners(&ports[0]).contains("Node ").then_some(()));
+    eventually("the node is down", SOON, || banners(&ports[0]).contains(" is down.").then_some(()));
     let (is_good, said) = amtool(ports[0], &["config", "reload"]);
     assert!(
         is_good && said.matches(": reloaded").count() == 2 && said.contains(": down"),
