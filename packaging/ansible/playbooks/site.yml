@@ -47,6 +47,16 @@
           {{ tocsin_is_balancer and tocsin_lb_plan.is_running and (tocsin_lb_plan.has_bridge
           or tocsin_links | map(attribute='needs_bridge') is any) }}
 
+    # Once every node requires a login, only senders with the new settings get through.
+    - name: Find the last node that begins to require a login
+      ansible.builtin.set_fact:
+        tocsin_last_open_node: >-
+          {{ tocsin_playing_nodes | zip(tocsin_node_plans) | selectattr('1.is_running')
+          | rejectattr('1.before.0.login') | selectattr('1.after.0.login')
+          | map('first') | list | last | default('') }}
+        tocsin_has_spare_node: >-
+          {{ tocsin_is_balancer and tocsin_links | selectattr('serving') | list | length > 1 }}
+
     - name: Warn before any change
       ansible.builtin.import_tasks: tasks/show_senders.yml
 
@@ -108,7 +118,42 @@
   tasks:
     - name: Change the node
       ansible.builtin.include_tasks: tasks/take_turn.yml
-      when: tocsin_takes_turns and not ansible_check_mode
+      when:
+        - tocsin_takes_turns and not ansible_check_mode
+        - inventory_hostname != tocsin_last_open_node
+
+- name: Admit senders with the new settings before the last node refuses the old ones
+  hosts: tocsin_balancers
+  become: true
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  serial: 1
+  vars_files: [vars/main.yml]
+  tasks:
+    # The setup comes later, because it waits for all nodes.
+    - name: Load the balancer's new files
+      tocsin.cluster.apply:
+        service: "{{ tocsin_lb_service }}"
+        plan: "{{ dict(tocsin_lb_plan, needs_setup=false) }}"
+      when:
+        - tocsin_last_open_node | length > 0 and not ansible_check_mode
+        - tocsin_is_bridged and tocsin_has_spare_node
+        - tocsin_lb_plan.before != tocsin_lb_plan.after
+
+- name: Change the last node that accepts senders without a login
+  hosts: tocsin_nodes
+  become: true
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  vars_files: [vars/main.yml]
+  tasks:
+    - name: Change the node
+      ansible.builtin.include_tasks: tasks/take_turn.yml
+      when:
+        - tocsin_takes_turns and not ansible_check_mode
+        - inventory_hostname == tocsin_last_open_node
 
 - name: Set up one balancer at a time
   hosts: tocsin_balancers
