@@ -25,11 +25,19 @@
     - name: Prepare the host
       ansible.builtin.import_tasks: tasks/prepare.yml
 
-    - name: Check the system, and that the ports are free
+    # One task for each role: Ansible evaluates both sides of an `if`, and a site has lb.yml only
+    # for its balancers.
+    - name: Check the system, and that the node's ports are free
       tocsin.cluster.step:
         name: check_host
-        service: "{{ tocsin_bare_node if item == 'tocsin_nodes' else tocsin_lb_service }}"
-      loop: "{{ group_names | intersect(['tocsin_nodes', 'tocsin_balancers']) }}"
+        service: "{{ tocsin_bare_node }}"
+      when: tocsin_is_node
+
+    - name: Check the system, and that the balancer's ports are free
+      tocsin.cluster.step:
+        name: check_host
+        service: "{{ tocsin_lb_service }}"
+      when: tocsin_is_balancer
 
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
