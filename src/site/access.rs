@@ -34,25 +34,30 @@ pub(super) fn with_host_tokens(text: String, tokens: &str, path: &Path) -> Resul
 
     for name in editor.names("tokens") {
         if is_host_token(&editor, &name) && tokens.iter().all(|(current, _)| *current != name) {
-            let removed = editor.remove_key("tokens", &name);
-            removed.and_then(|()| revoke(&mut editor, "tokens", &name)).ok_or(failed(&name))?;
+            remove_token(&mut editor, &name).ok_or(failed(&name))?;
         }
     }
     Ok(editor.text)
+}
+
+/// Removes a token with its grants, however these are written.
+pub(super) fn remove_token(editor: &mut Editor, name: &str) -> Option<()> {
+    editor.remove_key("tokens", name)?;
+
+    revoke(editor, "tokens", name)
 }
 
 /// Removes a name from the list `key` of every grant, and the grants that then apply to nobody.
 pub(super) fn revoke(editor: &mut Editor, key: &str, name: &str) -> Option<()> {
     for index in (0..editor.names("grants").len()).rev() {
         let path = |key: &str| format!("grants/{index}/{key}");
-        let Some(position) = editor.names(&path(key)).iter().position(|one| one == name) else {
-            continue;
-        };
+        while let Some(position) = editor.names(&path(key)).iter().position(|one| one == name) {
+            let holders: usize = HOLDERS.iter().map(|key| editor.names(&path(key)).len()).sum();
+            if holders == 1 && editor.get(&path("anonymous")).is_none() {
+                editor.remove("grants", index)?;
+                break;
+            }
 
-        let holders: usize = HOLDERS.iter().map(|key| editor.names(&path(key)).len()).sum();
-        if holders == 1 && editor.get(&path("anonymous")).is_none() {
-            editor.remove("grants", index)?;
-        } else {
             editor.remove(&path(key), position)?;
         }
     }
@@ -108,7 +113,7 @@ mod tests {
     fn a_grant_goes_with_its_last_holder() {
         let text = "grants:\n\
                     - {roles: [admin], users: ['ann']}\n\
-                    - {roles: [viewer], users: [ann, bob]}\n\
+                    - {roles: [viewer], users: [ann, ann, bob]}\n\
                     - {roles: [sender], users: [ann], tokens: [ann]}\n";
         let mut editor = Editor { text: text.into() };
 

@@ -80,16 +80,20 @@ pub(super) fn write(site: &mut Directory, hosts: &Hosts) -> Result<Entrances> {
 
 /// The port of each balancer. No change of the hosts moves a port that Prometheus may be using.
 fn ports(site: &Directory, hosts: &Hosts, configured: u16) -> Result<Vec<u16>> {
-    if configured != WEB_PORT {
-        return Ok(vec![configured; hosts.balancers.len()]);
-    }
-
     let earlier_port = |balancer: &Host| {
         let name = balancer.file(FILE);
         let binds = site.read(&name)?.map(|text| Binds::of(&text, &site.path(&name)));
         Ok(binds.transpose()?.map(|binds| binds.frontend.port))
     };
     let earlier = hosts.balancers.iter().map(earlier_port).collect::<Result<Vec<_>>>()?;
+
+    // A file that was copied from a node's host has the port that the site chose for that host.
+    let is_copied = configured == SHARED_HOST_PORT
+        && [WEB_PORT, SHARED_HOST_PORT].iter().all(|port| earlier.contains(&Some(*port)));
+    if configured != WEB_PORT && !is_copied {
+        return Ok(vec![configured; hosts.balancers.len()]);
+    }
+
     let balancers = hosts.balancers.iter().zip(earlier);
 
     let avoids_web_port = |(balancer, earlier): (&Host, Option<u16>)| {

@@ -93,8 +93,9 @@ impl Directory {
     }
 }
 
-/// Only the owner can read the file.
+/// Only the owner can read the file. A symbolic link stays, and its target changes.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = path.with_file_name("");
     DirBuilder::new().recursive(true).mode(PRIVATE).create(&directory)?;
 

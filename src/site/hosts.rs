@@ -173,6 +173,10 @@ impl Hosts {
         self.names().iter().any(|name| name.contains(':'))
     }
 
+    pub(super) fn has(&self, host: &Host) -> bool {
+        self.all().iter().any(|other| other.name() == host.name())
+    }
+
     pub(super) fn is_node(&self, host: &Host) -> bool {
         self.nodes.iter().any(|node| node.name() == host.name())
     }

@@ -17,6 +17,7 @@ use std::process::ExitCode;
 
 use jiff::Timestamp;
 use tocsin_node::access::TokenHash;
+use tocsin_service::yaml;
 
 use crate::secret;
 use crate::service::flags_file::{Flag, FlagsFile};
@@ -89,7 +90,10 @@ fn write(flags: &Flags, now: Timestamp) -> Result<String> {
     let is_renewal = !has_edits && hosts.to_yaml() == stored;
     let mut report = write_certificates(&mut site, &hosts, flags, is_renewal, now)?;
 
-    let people = People::update(&mut site, &flags.users)?;
+    let gone = Vec::from_iter(removed.iter().map(|one| &one.host).filter(|one| !hosts.has(one)));
+    check_links(&site, &gone)?;
+
+    let people = People::update(&mut site, &flags.users, &gone)?;
     let entrances = balancers::write(&mut site, &hosts)?;
     write_host_folders(&mut site, &hosts, &people, &entrances)?;
     site.put("prometheus/prometheus.yml", settings::prometheus(&hosts, &entrances));
@@ -100,7 +104,9 @@ fn write(flags: &Flags, now: Timestamp) -> Result<String> {
 
     report += &report::next_steps(&site, &hosts, &people, &entrances);
     report += flags.users.next_steps();
-    report.extend(removed.iter().map(|removed| report::after_removal(&site, removed)));
+    for removed in &removed {
+        report += &report::after_removal(&site, removed, hosts.has(&removed.host));
+    }
     Ok(report)
 }
 
@@ -151,6 +157,10 @@ fn write_host_folders(
     let access = access::with_host_tokens(people.access.text.clone(), &tokens, &access_path)?;
     let (flags, flags_file) = node_flags(site, entrances)?;
 
+    for (text, file) in [(&people.web.text, people::WEB_FILE), (&access, people::ACCESS_FILE)] {
+        yaml::parse(text, &site.path(file).to_string_lossy()).map_err(|one| one.summary())?;
+    }
+
     for host in hosts.all() {
         site.put(&host.file("addresses"), host.addresses().join("\n") + "\n");
         site.put(&host.file("peers"), settings::peers(hosts));
@@ -182,6 +192,27 @@ fn host_tokens(site: &mut Directory, hosts: &Hosts) -> Result<String> {
         tokens += &format!("{}{} {hash}\n", access::HOST_PREFIX, host.label());
     }
     Ok(tokens)
+}
+
+/// A flags file that was copied from a node has the link that the site had at that time.
+fn check_links(site: &Directory, gone: &[&Host]) -> Result<()> {
+    let text = site.read(FLAGS_FILE)?.unwrap_or_default();
+    let flags = Flag::list_in(&unit::variables(&text));
+    let links = Vec::from_iter(flags.iter().map(Flag::as_one_word));
+
+    for host in gone {
+        let start = hosts::with_port(host.name(), 0);
+        let start = format!("//{}", start.trim_end_matches('0'));
+        let leads_there = |word: &String| word.contains("external-url=") && word.contains(&start);
+
+        if links.iter().any(leads_there) {
+            return Err(format!(
+                "links would lead to the removed host {host}; delete --web.external-url from {}",
+                site.path(FLAGS_FILE).display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The nodes' flags: one on each line for `tocsin-setup --site`, and as a flags file.

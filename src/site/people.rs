@@ -7,6 +7,7 @@ use tocsin_service::web;
 use tocsin_service::yaml::edit::Editor;
 
 use super::directory::Directory;
+use super::hosts::Host;
 use super::{Result, access, settings};
 use crate::secret;
 
@@ -55,8 +56,9 @@ impl UserFlags {
 
     /// What is left to do after the next apply.
     pub(super) fn next_steps(&self) -> &'static str {
-        match self.set_password.as_deref() {
-            Some("prometheus") => "Give Prometheus its new password right after the hosts.\n",
+        match (self.set_password.as_deref(), self.remove_user.as_deref()) {
+            (Some("prometheus"), _) => "Give Prometheus its new password right after the hosts.\n",
+            (_, Some("prometheus")) => "Give Prometheus another login first, or its alerts stop.\n",
             _ => "",
         }
     }
@@ -79,13 +81,22 @@ impl FromStr for NewUser {
 
 impl People {
     /// Creates the logins of a new site, and makes the change that the flags ask for.
-    pub(super) fn update(site: &mut Directory, flags: &UserFlags) -> Result<Self> {
+    /// An access file that was copied from a node loses the tokens of the hosts that are `gone`.
+    pub(super) fn update(site: &mut Directory, flags: &UserFlags, gone: &[&Host]) -> Result<Self> {
         let access = site.keep(ACCESS_FILE, |_| Ok(settings::ACCESS.to_owned()))?;
         let web = site.keep(WEB_FILE, |site| {
             Ok(settings::web(&first_hash(site, ADMIN_FILE)?, &first_hash(site, PROMETHEUS_FILE)?))
         })?;
         let [web, access] = [web, access].map(|text| Editor { text });
         let mut people = Self { web, access, has_admin_password: false };
+
+        for name in gone.iter().map(|host| format!("{}{}", access::HOST_PREFIX, host.label())) {
+            if people.access.names("tokens").contains(&name) {
+                let removed = access::remove_token(&mut people.access, &name);
+                removed.ok_or_else(|| cannot_edit(site, ACCESS_FILE))?;
+                site.put(ACCESS_FILE, &people.access.text);
+            }
+        }
 
         if let Some(user) = &flags.add_user {
             people.add(site, user)?;
@@ -115,12 +126,15 @@ impl People {
             ));
         }
 
-        let added = self.web.insert(USERS, &format!("{name:?}"), "''");
+        let added = self.web.insert(USERS, &format!("\"{name}\""), "''");
         added.ok_or_else(|| cannot_edit(site, WEB_FILE))?;
         self.set_password(site, name)?;
 
-        let grant = format!("{{roles: [{}], users: [{name:?}]}}", role.as_str());
-        self.access.push("grants", &grant).ok_or_else(|| cannot_edit(site, ACCESS_FILE))
+        // An earlier user of this name may have been deleted from `web.yml` alone.
+        let grant = format!("{{roles: [{}], users: [\"{name}\"]}}", role.as_str());
+        let revoked = access::revoke(&mut self.access, "users", name);
+        let granted = revoked.and_then(|()| self.access.push("grants", &grant));
+        granted.ok_or_else(|| cannot_edit(site, ACCESS_FILE))
     }
 
     fn set_password(&mut self, site: &mut Directory, name: &str) -> Result<()> {
@@ -129,6 +143,9 @@ impl People {
         let hash = web::hash(password.reveal()).ok_or("the password must have 1 to 72 bytes")?;
 
         if let Some(file) = password_file(name) {
+            if password.reveal().trim() != password.reveal() {
+                return Err("a password file cannot keep blanks around the password".into());
+            }
             site.put(file, format!("{}\n", password.reveal()));
         }
         self.web.set(&format!("{USERS}/{name}"), &hash).ok_or_else(|| cannot_edit(site, WEB_FILE))

@@ -49,20 +49,25 @@ pub(super) fn next_steps(
     text
 }
 
-pub(super) fn after_removal(site: &Directory, removed: &RemovedHost) -> String {
+/// `is_back`: the same run has added a new host with that address.
+pub(super) fn after_removal(site: &Directory, removed: &RemovedHost, is_back: bool) -> String {
     let RemovedHost { host, was_node } = removed;
-    let mut text = format!(
-        "\nAfter you have applied the site, this is left to do for {host}:\n\
-         - Stop it, if it still runs: sudo tocsin-setup --uninstall --purge\n\
-         - Remove it from Prometheus' settings.\n"
-    );
+    let mut text = format!("\nThis is left to do for the former host {host}:\n");
 
+    // A removed node that still runs keeps its logins, so the cluster would not become healthy.
+    if !is_back {
+        text += "- Before you apply the site, remove it from Prometheus' settings, and stop it if it \
+                 still runs: sudo tocsin-setup --uninstall --purge\n";
+    }
     if *was_node {
         text += &format!(
-            "- Forget it, with the name that doctor shows: sudo tocsin amtool cluster forget NAME\n\
+            "- Afterwards, forget it, with the name that doctor shows: sudo tocsin amtool cluster \
+             forget NAME\n\
              - Rotate the secret, which it knows: {}\n",
             playbook_command(site, "rotate_secret")
         );
+    } else if is_back {
+        text.clear();
     }
     text
 }

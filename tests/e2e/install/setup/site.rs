@@ -222,6 +222,39 @@ fn balancers_with_one_address_share_a_port_that_never_moves() {
 }
 
 #[test]
+fn files_that_were_copied_from_a_host_keep_no_removed_token_link_or_port() {
+    let host = Host::with_site();
+    let write = |name: &str, text: String| fs::write(host.path(name), text).expect("written");
+    let access = host.site_file("site/hosts/203.0.113.10/access.yml");
+    write("site/access.yml", access.replace("[host-203.0.113.11]", "['host-203.0.113.11']"));
+    write("site/tocsin-node", host.site_file("site/hosts/203.0.113.10/tocsin-node"));
+
+    host.site("site --remove 203.0.113.11 --balancers 203.0.113.10", 0);
+    assert!(!host.site_file("site/hosts/203.0.113.10/access.yml").contains("203.0.113.11"));
+
+    write("site/lb.yml", host.site_file("site/hosts/203.0.113.10/lb.yml"));
+    host.site("site", 0);
+    assert!(!host.site_file("site/hosts/203.0.113.20/lb.yml").contains("9095"));
+
+    let said = host.site("site --remove 203.0.113.20", 1);
+    assert!(said.contains("delete --web.external-url from site/tocsin-node"), "{said}");
+}
+
+#[test]
+fn a_new_user_inherits_no_grant_of_a_deleted_one() {
+    let host = Host::with_site();
+    let web = host.site_file("site/web.yml");
+    host.site("site --add-user สุดา=admin", 0);
+    fs::write(host.path("site/web.yml"), web).expect("written");
+
+    host.site("site --add-user สุดา=viewer", 0);
+
+    let access = host.site_file("site/access.yml");
+    let grants = Vec::from_iter(access.lines().filter(|line| line.contains("สุดา")));
+    assert!(matches!(grants[..], [grant] if grant.contains("[viewer]")), "{access}");
+}
+
+#[test]
 fn a_changed_login_reaches_a_host_whose_logins_were_not_edited() {
     let host = Host::with_site();
     let installed = || host.read("etc/tocsin/web.yml") + &host.read("etc/tocsin/access.yml");
@@ -269,7 +302,9 @@ fn a_removed_host_returns_from_no_file_that_was_copied_back() {
     host.site("site --nodes 203.0.113.12", 0);
     host.install_site();
 
-    assert!(["Stop it", "cluster forget", "rotate_secret"].iter().all(|it| said.contains(it)));
+    assert!(
+        ["Before you apply", "cluster forget", "rotate_secret"].iter().all(|it| said.contains(it))
+    );
     assert!(!host.path("site/hosts/203.0.113.11").exists());
     for text in [
         host.read(FLAGS_FILE),
