@@ -3,6 +3,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use super::client::{Client, LINGER};
 use super::connection::{Origin, unless_ended};
 use crate::http::watch::{Phase, Registered};
 use crate::http::wire::Wire;
+use crate::state::admit::Place;
 use crate::state::proxies::Frontend;
 use crate::text::push_chunk_size;
 
@@ -53,7 +55,7 @@ pub(super) async fn serve(
     let Some(Ok(Ok(connection))) = unless_ended(&registered.watch, shaking).await else { return };
 
     let origin = Arc::new(origin);
-    H2Connection { worker, frontend, origin, registered, resets: 0, ended: 0 }
+    H2Connection { worker, frontend, origin, registered, places: Vec::new(), resets: 0, ended: 0 }
         .run(connection)
         .await;
 }
@@ -73,6 +75,8 @@ struct H2Connection {
     frontend: Arc<Frontend>,
     origin: Arc<Origin>,
     registered: Registered,
+    /// One for each stream but the first, which has the place of the connection.
+    places: Vec<Place>,
     resets: u32,
     ended: u32,
 }
@@ -102,9 +106,13 @@ impl H2Connection {
             tokio::select! {
                 // Always: it is this that reads and writes for all streams.
                 accepted = connection.accept() => match accepted {
-                    Some(Ok((request, respond))) if streams.len() < SERVED_MAX => {
-                        watch.request_begins();
-                        streams.spawn(self.stream(request, respond));
+                    Some(Ok((request, mut respond))) if streams.len() < SERVED_MAX => {
+                        if is_idle || self.take_place() {
+                            watch.request_begins();
+                            streams.spawn(self.stream(request, respond));
+                        } else {
+                            respond.send_reset(Reason::REFUSED_STREAM);
+                        }
                     }
                     Some(Ok((_, mut respond))) => {
                         respond.send_reset(Reason::REFUSED_STREAM);
@@ -116,6 +124,7 @@ impl H2Connection {
                     Some(Err(_)) | None => break,
                 },
                 Some(end) = streams.join_next(), if !is_idle => {
+                    self.places.pop();
                     if self.is_flood(end.unwrap_or(End::Reset)) {
                         connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                     }
@@ -138,6 +147,17 @@ impl H2Connection {
         // Each notices that nobody listens any more, and is logged.
         drop(connection);
         while streams.join_next().await.is_some() {}
+    }
+
+    /// Counts a further stream as a connection, unless `maxconn` is reached.
+    fn take_place(&mut self) -> bool {
+        let Some(place) = Place::take_further(&self.worker.lb, &self.frontend) else {
+            self.frontend.state.crowded.store(true, Relaxed);
+            return false;
+        };
+
+        self.places.push(place);
+        true
     }
 
     /// Counts a stream that ended; true when the client resets far more than it lets end.

@@ -86,6 +86,8 @@ pub(super) struct Tries {
     bound: Option<u32>,
     /// Whether an idle connection will do.
     reuse: bool,
+    /// The first server that has closed the connection instead of responding.
+    lost_at: Option<u32>,
     /// The last attempt, if its server may still respond.
     slow: Option<SlowAttempt>,
 }
@@ -281,8 +283,15 @@ impl<'c> Request<'c> {
     async fn ask(&mut self, mut policy: Policy) -> Keep {
         let arrival = Instant::now();
         let reuse = policy.may_reuse(self.client.head.method(&self.raw));
-        let mut tries =
-            Tries { arrival, servers: Vec::new(), rejection: None, bound: None, reuse, slow: None };
+        let mut tries = Tries {
+            arrival,
+            servers: Vec::new(),
+            rejection: None,
+            bound: None,
+            reuse,
+            lost_at: None,
+            slow: None,
+        };
         let mut slow = SlowAttempts::default();
 
         loop {
@@ -450,13 +459,23 @@ impl<'c> Request<'c> {
             tries.bound = policy.is_bound(backend).then_some(server.id);
         }
 
+        // A read may be what has killed its server, so only one other server gets it. A new
+        // connection shows whether that server dies too.
+        let mut may_be_fatal = false;
+        if policy.kind == Kind::Stream && matches!(failure, Failure::Empty | Failure::Cut) {
+            may_be_fatal = *tries.lost_at.get_or_insert(server.id) != server.id;
+            tries.reuse = false;
+        }
+
         let left = policy.time_left(backend, tries.arrival.elapsed());
         let method = self.client.head.method(&self.raw);
         let has_attempts_left = match tries.rejection {
             Some(_) => unasked(backend, &tries.servers).next().is_some(),
             None => self.record.retries < backend.options.retries,
         };
-        let may = has_attempts_left && policy.may_repeat(backend, method, failure, reused, left);
+        let may = has_attempts_left
+            && !may_be_fatal
+            && policy.may_repeat(backend, method, failure, reused, left);
         let pause = self.again(&visit, failure, may);
         if is_alerts && pause.is_some() && !failure.is_connect() {
             let shard = server.counters.shard(self.client.worker.id);

@@ -68,8 +68,12 @@ impl Place {
 
     /// A place at this frontend; None when it or the process is full, or the frontend is paused.
     pub(crate) fn take(lb: &Arc<Balancer>, frontend: &Frontend) -> Option<Place> {
-        if frontend.is_paused() || !raise(&lb.admission.clients, lb.admission.maxconn.load(Relaxed))
-        {
+        if frontend.is_paused() { None } else { Self::take_further(lb, frontend) }
+    }
+
+    /// As [`Place::take`], for a further HTTP/2 stream of a client. A pause does not affect it.
+    pub(crate) fn take_further(lb: &Arc<Balancer>, frontend: &Frontend) -> Option<Place> {
+        if !raise(&lb.admission.clients, lb.admission.maxconn.load(Relaxed)) {
             return None;
         }
         if !raise(&frontend.state.open, frontend.maxconn()) {

@@ -188,6 +188,19 @@ fn many_streams_share_a_connection() {
 }
 
 #[test]
+fn streams_count_as_connections() {
+    let fake = Fake::new(|_| Act::Hang);
+    let s = secure(&[&fake], |config| {
+        *config = without_long_timeouts(config.clone());
+        config.frontends[0].maxconn = 5;
+    });
+
+    let refusal = run(streams(&s, 6)).unwrap_err();
+    assert_eq!(refusal.reason(), Some(h2::Reason::REFUSED_STREAM));
+    assert!(fake.seen().len() <= 5);
+}
+
+#[test]
 fn an_idle_connection_gives_way_to_who_waits() {
     let fake = Fake::new(|_| ok("x"));
     let s = secure(&[&fake], |config| {

@@ -77,6 +77,26 @@ fn what_cannot_be_sent_twice_is_not() {
 }
 
 #[test]
+fn a_read_that_kills_its_server_goes_to_only_one_other() {
+    let fakes = [(); 3]
+        .map(|()| Fake::new(|seen| if seen.head.contains(" /warm") { ok("") } else { Act::Close }));
+    let lb = started(&fakes.each_ref(), |_| {});
+    let reached = |path: &str| {
+        let has_seen = |fake: &&Fake| fake.seen().iter().any(|seen| seen.head.contains(path));
+        fakes.iter().filter(has_seen).count()
+    };
+
+    assert_eq!((lb.get("/new").status, reached("/new")), (502, 2));
+
+    // An idle connection that closes may be a server's death too.
+    (0..6).for_each(|_| assert_eq!(lb.get("/warm").status, 200));
+    assert_eq!((lb.get("/reused").status, reached("/reused")), (502, 2));
+
+    lb.post("/api/v2/alerts", "[]");
+    assert_eq!(reached("/api/v2/alerts"), 3);
+}
+
+#[test]
 fn the_last_answer_is_passed_on_when_all_attempts_are_spent() {
     let fakes = [(); 2].map(|()| Fake::new(|_| answer(503, "busy")));
     let lb = started(&fakes.each_ref(), |backend| {
