@@ -34,6 +34,12 @@ impl MemoryBudget {
         self.bytes / 2
     }
 
+    /// What stored alerts may be charged under a start's routes before their groups wait. A charge
+    /// assumes that every integration fails, so a node survives more than [`Self::alerts`].
+    pub(crate) fn alerts_at_most(self) -> usize {
+        self.bytes / 8 * 5
+    }
+
     /// The delivery records of past groups. Those that cannot yield yet also use the alerts' share.
     pub(crate) fn past_groups(self) -> usize {
         self.beyond_fixed() / 16
@@ -57,6 +63,21 @@ impl MemoryBudget {
     /// Large messages that are being rendered or sent.
     pub(crate) fn messages(self) -> usize {
         self.bytes / 8
+    }
+
+    /// Attempts to notify that are under way, with their small messages.
+    pub(crate) fn attempts(self) -> usize {
+        self.bytes / 6
+    }
+
+    /// The same, for the routes that find no room in [`Self::attempts`].
+    pub(crate) fn attempts_reserve(self) -> usize {
+        self.bytes / 6
+    }
+
+    /// The number of outgoing connections that may stay open for later requests.
+    pub(crate) fn pooled_connections(self) -> usize {
+        self.bytes / (256 << 10)
     }
 
     /// The most that one message takes of [`Self::messages`], so that any two fit: a hanging

@@ -94,6 +94,7 @@ pub async fn run(
     let starting = AbortOnDropHandle::new(tokio::spawn(exit_once_stopped(stop.clone())));
     tocsin_cluster::create_private_directory(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
+    client::limit_pooled(options.memory.pooled_connections());
     if options.memory.is_small() {
         memory::return_promptly();
     }

@@ -199,10 +199,30 @@ impl Client {
         self.parse(path, &body)
     }
 
+    /// As [`Self::read`]; `None` if the response is longer than `max_bytes`.
+    /// # Errors
+    /// As [`Self::read`].
+    pub(super) async fn read_within<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        max_bytes: usize,
+    ) -> Result<Option<T>, Failure> {
+        let mut url = self.url(path)?;
+        add_query(&mut url, query);
+
+        let answer = self.exchange_within(&Method::GET, &url, None, max_bytes).await?;
+        answer.map(|answer| self.parse(path, &good(&Method::GET, &url, answer)?)).transpose()
+    }
+
     /// A value out of the body of an answer.
     /// # Errors
     /// When it is no such value.
-    pub(super) fn parse<T: DeserializeOwned>(&self, path: &str, body: &[u8]) -> Result<T, Failure> {
+    pub(super) fn parse<'a, T: serde::Deserialize<'a>>(
+        &self,
+        path: &str,
+        body: &'a [u8],
+    ) -> Result<T, Failure> {
         serde_json::from_slice(body).map_err(|error| {
             let path = format!("{}{path}", self.base.path());
             Failure::Why(format!(
@@ -260,16 +280,30 @@ impl Client {
         url: &Url,
         body: Option<Vec<u8>>,
     ) -> Result<Answer, Failure> {
+        let answer = self.exchange_within(method, url, body, 1 << 30).await?;
+        let (verb, url) = (verb(method), shown(url));
+
+        answer.ok_or_else(|| format!("{verb} \"{url}\": the response is larger than 1 GiB").into())
+    }
+
+    async fn exchange_within(
+        &self,
+        method: &Method,
+        url: &Url,
+        body: Option<Vec<u8>>,
+        max_bytes: usize,
+    ) -> Result<Option<Answer>, Failure> {
         let request = match body {
             Some(body) => Request::json(method.clone(), url.clone(), body),
             None => Request::new(method.clone(), url.clone()),
         };
         let failure = |why: &str| format!("{} \"{}\": {why}", verb(method), shown(url));
 
-        let answer = tokio::time::timeout(self.timeout, self.http.fetch(request.clone())).await;
+        let fetch = self.http.fetch_within(request.clone(), max_bytes);
+        let answer = tokio::time::timeout(self.timeout, fetch).await;
         let mut answer = answer.map_err(|_| failure("the request timed out"))?;
-        if self.plain && answer.as_ref().is_ok_and(|answer| (300..400).contains(&answer.status)) {
-            answer = build(&by_default())?.fetch(request).await;
+        if self.plain && matches!(answer, Ok(Some(Answer { status: 300..400, .. }))) {
+            answer = build(&by_default())?.fetch_within(request, max_bytes).await;
         }
         answer.map_err(|error| failure(&network(&error, url)).into())
     }

@@ -99,7 +99,7 @@ impl MatcherSet {
 
 impl Evaluation {
     /// Whether all hold.
-    pub(crate) fn holds(&self, conditions: &Conditions) -> bool {
+    pub(crate) fn holds(&self, conditions: &[usize]) -> bool {
         conditions.iter().all(|at| self.holds[*at])
     }
 

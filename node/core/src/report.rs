@@ -2,12 +2,12 @@
 
 mod samples;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::csv::cell;
 use crate::label::Labels;
@@ -19,6 +19,8 @@ const DAYS: i64 = 7;
 /// Labels that a report sums by, and the length of their names.
 const NAMES_MAX: usize = 10;
 const NAME_MAX_BYTES: usize = 100;
+/// Rows with equal figures are sorted by this many bytes of their labels.
+const SORTED_BYTES: usize = 96;
 const DAY_SECONDS: i64 = 24 * 3600;
 
 /// What happened within some time.
@@ -91,17 +93,16 @@ fn day(at: Timestamp) -> i64 {
     at.as_second().div_euclid(DAY_SECONDS)
 }
 
-/// Sums alerts by some of their labels.
+/// How alerts are summed. A report may have a row for every alert, so rows are built one at a time.
 #[derive(Debug)]
 pub struct Report {
     by: Vec<String>,
     /// Only the messages to this receiver count; empty for all.
     receiver: String,
     now: Timestamp,
-    rows: BTreeMap<Vec<String>, ReportRow>,
 }
 
-/// The alerts that have the same values of these labels.
+/// The alerts that have the same values of the report's labels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReportRow {
     /// The labels, empty ones too.
@@ -112,28 +113,21 @@ pub struct ReportRow {
     pub tally: Tally,
     /// The receivers of their groups, and the fallbacks that got messages.
     pub receivers: BTreeSet<String>,
-    messages: MessageCount,
-    times: ResponseTimes,
+    /// Messages with news of these alerts. A message counts once, however many alerts it lists.
+    pub messages: u64,
+    /// The median time from the start of an episode to its first acknowledgement.
+    pub time_to_acknowledge: Option<Duration>,
+    /// The median length of the episodes that have ended.
+    pub time_to_resolve: Option<Duration>,
 }
 
-impl ReportRow {
-    /// Messages with news of these alerts. A message counts once, however many alerts it lists.
-    #[must_use]
-    pub fn messages(&self) -> u64 {
-        self.messages.total()
-    }
-
-    /// The median time from the start of an episode to its first acknowledgement.
-    #[must_use]
-    pub fn time_to_acknowledge(&self) -> Option<Duration> {
-        median(&self.times.to_acknowledge)
-    }
-
-    /// The median length of the episodes that have ended.
-    #[must_use]
-    pub fn time_to_resolve(&self) -> Option<Duration> {
-        median(&self.times.to_resolve)
-    }
+/// A row while its alerts are added.
+#[derive(Debug)]
+pub struct RowBuilder<'a> {
+    report: &'a Report,
+    row: ReportRow,
+    messages: MessageCount,
+    times: ResponseTimes,
 }
 
 /// What happened to an alert in one group.
@@ -159,7 +153,7 @@ impl Report {
             .collect();
         let names = if names.is_empty() { ["alertname"].into() } else { names };
         let by = names.into_iter().map(str::to_owned).collect();
-        Self { by, receiver: String::new(), now, rows: BTreeMap::new() }
+        Self { by, receiver: String::new(), now }
     }
 
     /// The report of what [concerns](Timeline::concerns) one receiver.
@@ -168,6 +162,73 @@ impl Report {
         Self { receiver: receiver.to_owned(), ..self }
     }
 
+    /// The names of the labels, sorted.
+    #[must_use]
+    pub fn by(&self) -> &[String] {
+        &self.by
+    }
+
+    /// The moment at which the week ends.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
+        self.now
+    }
+
+    /// A short key that is equal for the alerts of one row, and sorts rows by their labels.
+    #[must_use]
+    pub fn row_key(&self, alert: &Labels) -> Box<[u8]> {
+        let mut key = Vec::new();
+        for name in &self.by {
+            key.extend_from_slice(alert.get(name).as_bytes());
+            key.push(0);
+        }
+
+        if key.len() > SORTED_BYTES {
+            let hash = xxh3_64(&key);
+            key.truncate(SORTED_BYTES);
+            key.extend(hash.to_be_bytes());
+        }
+        key.into()
+    }
+
+    /// Begins a row.
+    #[must_use]
+    pub fn row(&self) -> RowBuilder<'_> {
+        RowBuilder {
+            report: self,
+            row: ReportRow::default(),
+            messages: MessageCount::default(),
+            times: ResponseTimes::default(),
+        }
+    }
+
+    /// The first line of the CSV (RFC 4180), with the names of the columns.
+    #[must_use]
+    pub fn csv_header(&self) -> String {
+        String::from_iter(self.by.iter().map(|name| cell(name) + ","))
+            + "alerts,fired,firing_seconds,notifications,taken,receivers,\
+               messages,median_acknowledge_seconds,median_resolve_seconds\r\n"
+    }
+
+    /// A row as a line of the CSV.
+    #[must_use]
+    pub fn csv_line(&self, row: &ReportRow) -> String {
+        let ReportRow { alerts, messages, tally: Tally { fired, firing, notified, taken }, .. } =
+            *row;
+        let seconds = firing.as_secs();
+        let receivers = cell(&Vec::from_iter(row.receivers.iter().cloned()).join(" "));
+        let [to_acknowledge, to_resolve] = [row.time_to_acknowledge, row.time_to_resolve]
+            .map(|time| time.map_or_default(|time| time.as_secs().to_string()));
+
+        // Writing to a String cannot fail.
+        let mut line = String::from_iter(self.by.iter().map(|by| cell(row.labels.get(by)) + ","));
+        let _ = write!(line, "{alerts},{fired},{seconds},{notified},{taken},");
+        let _ = write!(line, "{receivers},{messages},{to_acknowledge},{to_resolve}\r\n");
+        line
+    }
+}
+
+impl RowBuilder<'_> {
     /// Adds an alert with its timeline in each group. For `fires`, see [`Timeline::week`].
     pub fn add<'a>(
         &mut self,
@@ -175,68 +236,41 @@ impl Report {
         fires: bool,
         groups: impl Iterator<Item = GroupTimeline<'a>>,
     ) {
-        let groups = groups.filter(|one| one.timeline.concerns(one.receiver, &self.receiver));
-        let groups = groups.map(|group| (group, group.timeline.week(self.now, fires)));
+        let Report { by, receiver, now } = self.report;
+        let groups = groups.filter(|one| one.timeline.concerns(one.receiver, receiver));
+        let groups = groups.map(|group| (group, group.timeline.week(*now, fires)));
         let groups: Vec<_> = groups.filter(|(_, tally)| *tally != Tally::default()).collect();
         let Some(tally) = groups.iter().map(|(_, tally)| *tally).reduce(Tally::with_group) else {
             return;
         };
-        let values = self.by.iter().map(|name| alert.get(name).to_owned()).collect();
-        let row = self.rows.entry(values).or_insert_with_key(|values| ReportRow {
-            labels: self.by.iter().zip(values).collect(),
-            ..ReportRow::default()
-        });
-        (row.alerts, row.tally) = (row.alerts + 1, row.tally.plus(tally));
 
-        let is_in_week = |at| day(at) > day(self.now) - DAYS;
+        let row = &mut self.row;
+        if row.alerts == 0 {
+            row.labels = by.iter().map(|name| (name.as_str(), alert.get(name))).collect();
+        }
+        row.alerts += 1;
+        row.tally = row.tally.plus(tally);
+
+        let is_in_week = |at| day(at) > day(*now) - DAYS;
         for (group, tally) in &groups {
             let messages = group.timeline.notifications().filter(|(at, _)| is_in_week(*at));
             let reached = messages.map(|(_, one)| one.recipient.receiver(group.receiver));
 
             row.receivers.extend(reached.chain([group.receiver]).map(str::to_owned));
-            row.messages.add(group, tally.notified, &self.receiver, is_in_week);
+            self.messages.add(group, tally.notified, receiver, is_in_week);
         }
-        row.times.add(groups.iter().map(|(group, _)| group.timeline), is_in_week);
+        self.times.add(groups.iter().map(|(group, _)| group.timeline), is_in_week);
     }
 
-    /// The names of the labels, sorted.
+    /// The row; `None` if nothing has happened to its alerts in the week.
     #[must_use]
-    pub fn by(&self) -> &[String] {
-        &self.by
-    }
-
-    /// The noisiest first: by notifications, then by episodes.
-    #[must_use]
-    pub fn rows(&self) -> Vec<&ReportRow> {
-        let mut rows: Vec<_> = self.rows.values().collect();
-        rows.sort_by_key(|row| Reverse((row.tally.notified, row.tally.fired)));
-        rows
-    }
-
-    /// The first rows as CSV (RFC 4180), below a line with the names of the columns.
-    #[must_use]
-    pub fn csv(&self, rows_max: usize) -> String {
-        let cells = |texts: &mut dyn Iterator<Item = &str>| -> String {
-            texts.map(|text| cell(text) + ",").collect()
-        };
-        let mut text = cells(&mut self.by.iter().map(String::as_str));
-        text += "alerts,fired,firing_seconds,notifications,taken,receivers,";
-        text += "messages,median_acknowledge_seconds,median_resolve_seconds\r\n";
-        for row in self.rows().into_iter().take(rows_max) {
-            let Tally { fired, firing, notified, taken } = row.tally;
-            let labels = cells(&mut self.by.iter().map(|name| row.labels.get(name)));
-            let receivers = cell(&Vec::from_iter(row.receivers.iter().cloned()).join(" "));
-            let (alerts, seconds) = (row.alerts, firing.as_secs());
-            let messages = row.messages();
-            let medians = [row.time_to_acknowledge(), row.time_to_resolve()];
-            let [to_acknowledge, to_resolve] =
-                medians.map(|time| time.map(|time| time.as_secs().to_string()).unwrap_or_default());
-
-            // Writing to a String cannot fail.
-            let _ = write!(text, "{labels}{alerts},{fired},{seconds},{notified},{taken},");
-            let _ = write!(text, "{receivers},{messages},{to_acknowledge},{to_resolve}\r\n");
-        }
-        text
+    pub fn finish(self) -> Option<ReportRow> {
+        (self.row.alerts > 0).then(|| ReportRow {
+            messages: self.messages.total(),
+            time_to_acknowledge: median(&self.times.to_acknowledge),
+            time_to_resolve: median(&self.times.to_resolve),
+            ..self.row
+        })
     }
 }
 
@@ -285,25 +319,27 @@ mod tests {
         timeline
     }
 
-    fn add(report: &mut Report, name: &str, receivers: &[&str], timeline: &Timeline) {
+    fn add(row: &mut RowBuilder<'_>, name: &str, receivers: &[&str], timeline: &Timeline) {
         let groups =
             receivers.iter().map(|receiver| GroupTimeline { receiver, group_key: name, timeline });
-        report.add(&Labels::from([("alertname", name)]), false, groups);
+        row.add(&Labels::from([("alertname", name)]), false, groups);
     }
 
     #[test]
     fn episodes_count_once_for_all_groups_and_messages_once_for_all_alerts() {
-        let mut report = Report::new("", at(9000));
-        add(&mut report, "Down", &["db", "pager"], &timeline([(0, Some(10), 60)]));
-        add(&mut report, "Down", &["db"], &timeline([(0, Some(30), 100), (200, None, 1200)]));
-        add(&mut report, "=1+\"1\"", &["db"], &timeline([(0, None, 9)]));
-        add(&mut report, "LongOver", &["db"], &timeline([(-900_000, None, -800_000)]));
+        let report = Report::new("", at(9000));
+        let [mut down, mut formula, mut over] = [(); 3].map(|()| report.row());
+        add(&mut down, "Down", &["db", "pager"], &timeline([(0, Some(10), 60)]));
+        add(&mut down, "Down", &["db"], &timeline([(0, Some(30), 100), (200, None, 1200)]));
+        add(&mut formula, "=1+\"1\"", &["db"], &timeline([(0, None, 9)]));
+        add(&mut over, "LongOver", &["db"], &timeline([(-900_000, None, -800_000)]));
 
+        let rows = [down, formula, over].into_iter().filter_map(RowBuilder::finish);
+        let csv = report.csv_header() + &String::from_iter(rows.map(|row| report.csv_line(&row)));
         let expected = "alertname,alerts,fired,firing_seconds,notifications,taken,receivers,\
             messages,median_acknowledge_seconds,median_resolve_seconds\r\n\
             Down,2,3,1160,4,4,db pager,3,20,100\r\n\"'=1+\"\"1\"\"\",1,1,9,1,0,db,1,,9\r\n";
-        assert_eq!(report.csv(10), expected);
-        assert_eq!(report.csv(1).lines().count(), 2);
+        assert_eq!(csv, expected);
 
         let many: Vec<String> = (0..3000).map(|at| format!("a{at}")).collect();
         assert_eq!(Report::new(&many.join(","), at(0)).by().len(), NAMES_MAX);
@@ -320,28 +356,39 @@ mod tests {
         for (receiver, messages) in
             [("", Some(1)), ("backup", Some(1)), ("db", Some(0)), ("x", None)]
         {
-            let mut report = Report::new("", at(9000)).for_receiver(receiver);
-            add(&mut report, "Down", &["db"], &timeline);
-            assert_eq!(report.rows().first().map(|row| row.messages()), messages, "{receiver}");
+            let report = Report::new("", at(9000)).for_receiver(receiver);
+            let mut row = report.row();
+            add(&mut row, "Down", &["db"], &timeline);
+            assert_eq!(row.finish().map(|row| row.messages), messages, "{receiver}");
         }
     }
 
     #[test]
     fn messages_are_counted_beyond_the_events_that_are_kept() {
-        let mut report = Report::new("", at(9000));
+        let report = Report::new("", at(9000));
+        let mut row = report.row();
         for offset in [0, 0, 0, 50] {
             let starts = (0..40).map(|round| round * 100 + offset);
             add(
-                &mut report,
+                &mut row,
                 "Flaps",
                 &["db"],
                 &timeline(starts.map(|start| (start, None, start + 7))),
             );
         }
 
-        let row = report.rows()[0];
-        assert_eq!((row.tally.notified, row.messages()), (160, 80));
-        assert_eq!(row.time_to_resolve(), Some(Duration::from_secs(7)));
+        let row = row.finish().unwrap();
+        assert_eq!((row.tally.notified, row.messages), (160, 80));
+        assert_eq!(row.time_to_resolve, Some(Duration::from_secs(7)));
+    }
+
+    #[test]
+    fn long_labels_have_short_keys_that_still_tell_rows_apart() {
+        let report = Report::new("query", at(0));
+        let key = |end: &str| report.row_key(&Labels::from([("query", &*("x".repeat(999) + end))]));
+
+        assert!(key("a") == key("a") && key("a") != key("b"));
+        assert_eq!(key("a").len(), SORTED_BYTES + 8);
     }
 
     #[test]

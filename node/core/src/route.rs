@@ -221,7 +221,15 @@ pub struct Routes {
     /// One for each receiver to which no route leads; see [`Routes::with_receivers`].
     unreached: Vec<Arc<Route>>,
     /// The matchers of all routes, and which of them each route has; made for the first alert.
-    matchers: OnceLock<(MatcherSet, Vec<Conditions>)>,
+    matchers: OnceLock<(MatcherSet, Vec<Branch>)>,
+}
+
+/// What [`Routes::matching`] needs of a route.
+#[derive(Debug, Clone)]
+struct Branch {
+    conditions: Conditions,
+    /// Each child with its first condition, which rules out most of hundreds of children.
+    children: Box<[(Option<usize>, RouteIndex)]>,
 }
 
 impl Routes {
@@ -307,15 +315,43 @@ impl Routes {
     /// The routes that an alert with these labels takes, each with its own group, in the order of upstream.
     #[must_use]
     pub fn matching(&self, labels: &dyn Lookup) -> Vec<RouteIndex> {
-        let (set, conditions) = self.matchers.get_or_init(|| {
+        let (set, branches) = self.matchers.get_or_init(|| {
             let mut set = MatcherSet::default();
-            let conditions = |route: &Arc<Route>| set.conditions(&route.matchers);
-            let conditions = self.routes.iter().map(conditions).collect();
-            (set, conditions)
+            let mut branches = Vec::<Branch>::new();
+
+            // A route follows its children.
+            for route in &self.routes {
+                let first = |child: RouteIndex| branches[child.0 as usize].conditions.first();
+                let children = route.children.iter().map(|&child| (first(child).copied(), child));
+                let children = children.collect();
+                branches.push(Branch { conditions: set.conditions(&route.matchers), children });
+            }
+            (set, branches)
         });
+
         let mut found = Vec::with_capacity(1);
-        self.descend(self.root(), conditions, &set.evaluate(labels), &mut found);
+        self.descend(self.root(), branches, &set.evaluate(labels), &mut found);
         found
+    }
+
+    /// For each route, by its number: whether an alert with these labels, and any others, may take
+    /// the route.
+    #[must_use]
+    pub fn reachable_with(&self, labels: &[(&str, &str)]) -> Vec<bool> {
+        let contradicts = |matcher: &Matcher| {
+            labels.iter().any(|(name, value)| matcher.name() == *name && !matcher.matches(value))
+        };
+
+        let mut reachable = vec![false; self.routes.len() + self.unreached.len()];
+        let mut open = vec![self.root()];
+        while let Some(index) = open.pop() {
+            if let Some(route) = self.get(index).filter(|one| !one.matchers.iter().any(contradicts))
+            {
+                reachable[index.0 as usize] = true;
+                open.extend(&route.children);
+            }
+        }
+        reachable
     }
 
     /// The routes of [`Routes::matching`].
@@ -384,21 +420,21 @@ impl Routes {
     fn descend(
         &self,
         index: RouteIndex,
-        conditions: &[Conditions],
+        branches: &[Branch],
         evaluation: &Evaluation,
         found: &mut Vec<RouteIndex>,
     ) -> bool {
-        let at = index.0 as usize;
-        let (Some(route), Some(own)) = (self.routes.get(at), conditions.get(at)) else {
+        let branch = branches.get(index.0 as usize);
+        let Some(branch) = branch.filter(|branch| evaluation.holds(&branch.conditions)) else {
             return false;
         };
-        if !evaluation.holds(own) {
-            return false;
-        }
+
         let before = found.len();
-        for &child in &route.children {
-            let goes_on = self.get(child).is_some_and(|child| child.continues);
-            if self.descend(child, conditions, evaluation, found) && !goes_on {
+        for &(first, child) in &branch.children {
+            if evaluation.holds(first.as_slice())
+                && self.descend(child, branches, evaluation, found)
+                && !self.get(child).is_some_and(|child| child.continues)
+            {
                 break;
             }
         }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde::Deserialize;
 
-pub use file::{decode, read_file};
+pub use file::{decode, read_bytes, read_file};
 pub use redact::without_quoted_tokens;
 use repair::Repaired;
 pub use scalar::{Resolved, Scalar};

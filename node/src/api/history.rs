@@ -4,19 +4,20 @@
 use http::{HeaderValue, Response, header};
 use jiff::Timestamp;
 use tocsin_core::history::{Attempt, History, Outcome};
+use tocsin_core::label::Labels;
 use tocsin_core::log_key::LogKey;
 use tocsin_core::report::{ReportRow, Tally};
 use tocsin_core::timeline::{EventKind, Notification};
-use tocsin_go::json::push_value;
+use tocsin_go::json::{push, push_value};
 use tocsin_service::web::Body;
 
-use super::error::{ApiError, value_response};
+use super::error::ApiError;
 use super::filter::matchers;
-use super::list::{array, slow_array};
+use super::list::{array, slow_array, slowly_streamed};
 use super::outages::Format;
 use super::shapes::{self, pairs};
 use crate::app::{App, Query};
-use crate::engine::{AlertTimeline, LoggedMessage, TimelineCandidate};
+use crate::engine::{AlertTimeline, LoggedMessage, Ranking, TimelineCandidate};
 
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
@@ -65,18 +66,30 @@ pub(super) fn log(app: &App) -> Response<Body> {
 pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let limit = limit(query)?;
-    let report = app
-        .engine
-        .report(query.last("by"), "", |labels| wanted.iter().all(|one| one.filters(labels)));
+    let is_csv = Format::read(query)? == Some(Format::Csv);
+    let passes = |labels: &Labels| wanted.iter().all(|one| one.filters(labels));
+    let mut ranked = app.engine.report(query.last("by"), "", Ranking::Notifications, passes);
+    let mut ranks = 0..ranked.count().min(limit);
 
-    if Format::read(query)? == Some(Format::Csv) {
-        let mut answer = Response::new(Body::from(report.csv(limit)));
-        let csv = HeaderValue::from_static("text/csv; charset=utf-8");
-        answer.headers_mut().insert(header::CONTENT_TYPE, csv);
-        return Ok(answer);
+    if !is_csv {
+        return Ok(slow_array(ranks, move |out, rank| {
+            if let Some(row) = ranked.take(rank) {
+                push_value(out, &report_row(&row));
+            }
+        }));
     }
 
-    Ok(value_response(&Vec::from_iter(report.rows().into_iter().take(limit).map(report_row))))
+    let mut header = Some(ranked.report().csv_header());
+    let mut answer = slowly_streamed("", "", move |out| {
+        push(out, &header.take().unwrap_or_default());
+
+        let Some(rank) = ranks.next() else { return false };
+        push(out, &ranked.take(rank).map_or_default(|row| ranked.report().csv_line(&row)));
+        true
+    });
+    let csv = HeaderValue::from_static("text/csv; charset=utf-8");
+    answer.headers_mut().insert(header::CONTENT_TYPE, csv);
+    Ok(answer)
 }
 
 fn limit(query: &Query<'_>) -> Result<usize, ApiError> {
@@ -97,9 +110,9 @@ fn report_row(row: &ReportRow) -> shapes::ReportRow {
         fired: fired.into(),
         firing_seconds: firing.as_secs(),
         labels: pairs(&row.labels),
-        median_acknowledge_seconds: row.time_to_acknowledge().map(|median| median.as_secs()),
-        median_resolve_seconds: row.time_to_resolve().map(|median| median.as_secs()),
-        messages: row.messages(),
+        median_acknowledge_seconds: row.time_to_acknowledge.map(|median| median.as_secs()),
+        median_resolve_seconds: row.time_to_resolve.map(|median| median.as_secs()),
+        messages: row.messages,
         notifications: notified.into(),
         receivers: row.receivers.iter().map(ToString::to_string).collect(),
         taken: taken.into(),

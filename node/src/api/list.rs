@@ -23,9 +23,16 @@ pub(super) fn slow_array<T: 'static>(
     items: impl Iterator<Item = T> + Send + 'static,
     element: impl FnMut(&mut Vec<u8>, T) + Send + 'static,
 ) -> Response<Body> {
-    let mut part = elements(items, element);
+    slowly_streamed("[", "]\n", elements(items, element))
+}
 
-    streamed("[", "]\n", move |out| {
+/// As [`streamed`], for parts that can take long to make. Posts do not wait for them.
+pub(super) fn slowly_streamed(
+    opening: &'static str,
+    closing: &'static str,
+    mut part: impl FnMut(&mut Vec<u8>) -> bool + Send + 'static,
+) -> Response<Body> {
+    streamed(opening, closing, move |out| {
         host::in_place(|| {
             while out.len() < CHUNK_BYTES {
                 if !part(out) {

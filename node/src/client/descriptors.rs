@@ -2,7 +2,7 @@
 //!
 //! | Connections | Share of the limit |
 //! |---|---|
-//! | pooled, and so possibly idle | a quarter |
+//! | pooled, and so possibly idle | a quarter, and no more than [`limit_pooled`] allows |
 //! | beyond that, closed after one request | an eighth |
 //! | the same, for a client that has no such connection yet | a further half |
 
@@ -14,6 +14,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::sync::Notify;
 
 static POOLED: AtomicUsize = AtomicUsize::new(0);
+static POOLED_MAX: AtomicUsize = AtomicUsize::new(usize::MAX);
 static UNPOOLED: AtomicUsize = AtomicUsize::new(0);
 static UNPOOLED_CLOSED: Notify = Notify::const_new();
 
@@ -27,7 +28,12 @@ pub(crate) struct Descriptor(Option<DescriptorShare>);
 
 /// Whether a new connection may stay open for later requests.
 pub(super) fn may_pool() -> bool {
-    POOLED.load(Relaxed) < limit() / 4
+    POOLED.load(Relaxed) < POOLED_MAX.load(Relaxed).min(limit() / 4)
+}
+
+/// Sets how many pooled connections the memory allows. Each keeps its buffers while it is idle.
+pub(crate) fn limit_pooled(connections: usize) {
+    POOLED_MAX.store(connections, Relaxed);
 }
 
 impl Descriptor {

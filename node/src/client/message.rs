@@ -23,8 +23,6 @@ use super::{BoxError, FailureReason, SendError, secret_header};
 const BODY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bytes of a receiver's answer that are kept for parsing.
 const BODY_MAX_BYTES: usize = 1 << 20;
-/// Longest answer where all of it is needed.
-const WHOLE_MAX_BYTES: usize = 1 << 30;
 /// Bytes of an answer that errors show.
 const ERROR_MAX_BYTES: usize = 64 << 10;
 /// Bytes in which an HTML document declares itself.
@@ -127,21 +125,24 @@ impl Answer {
         answer
     }
 
-    /// Reads the whole answer.
+    /// Reads the whole answer; `None` if it is longer than `max_bytes`.
     /// # Errors
-    /// When it breaks off, or is longer than 1 GiB.
-    pub(super) async fn read_whole<B>(response: http::Response<B>) -> Result<Self, BoxError>
+    /// When it breaks off.
+    pub(super) async fn read_whole<B>(
+        response: http::Response<B>,
+        max_bytes: usize,
+    ) -> Result<Option<Self>, BoxError>
     where
         B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin,
     {
         let (mut answer, mut body, gzip) = Self::begin(response);
-        let mut ends =
-            receive(&mut body, WHOLE_MAX_BYTES, &mut answer.body).await.map_err(Into::into)?;
-        if gzip {
-            unpack(&mut answer.body, WHOLE_MAX_BYTES)?;
-            ends &= answer.body.len() < WHOLE_MAX_BYTES;
+        let mut ends = receive(&mut body, max_bytes, &mut answer.body).await.map_err(Into::into)?;
+        if ends && gzip {
+            unpack(&mut answer.body, max_bytes)?;
+            ends = answer.body.len() < max_bytes;
         }
-        if ends { Ok(answer) } else { Err("the response is larger than 1 GiB".into()) }
+
+        Ok(ends.then_some(answer))
     }
 
     /// An answer without its body, and whether that is compressed: some servers do so unasked.
@@ -314,7 +315,10 @@ mod tests {
         let body = packed(b"no such channel");
         let read = Answer::read(answer(&body)).await;
         assert_eq!((read.text().as_str(), read.whole), ("no such channel", true));
-        assert_eq!(Answer::read_whole(answer(&body)).await.unwrap().body, b"no such channel");
+
+        let within = async |bytes| Answer::read_whole(answer(&body), bytes).await.unwrap();
+        assert_eq!(within(100).await.unwrap().body, b"no such channel");
+        assert!(within(10).await.is_none());
     }
 
     #[tokio::test]
@@ -322,7 +326,7 @@ mod tests {
         let body = packed(b"no such channel");
         let body = &body[..body.len() - 4];
         assert!(!Answer::read(answer(body)).await.whole);
-        Answer::read_whole(answer(body)).await.unwrap_err();
+        Answer::read_whole(answer(body), 100).await.unwrap_err();
     }
 
     #[tokio::test]

@@ -34,6 +34,7 @@ use crate::trace::Span;
 pub(crate) use connect::{Connections, Version};
 pub use deny::{BadNetwork, Deny};
 pub(crate) use descriptors::DescriptorShare;
+pub(crate) use descriptors::limit_pooled;
 pub(crate) use error::BoxError;
 pub use error::{BuildError, FailureReason, FileFault, SendError, report};
 pub(crate) use message::retry_after;
@@ -192,8 +193,23 @@ impl Client {
     /// # Errors
     /// When the network fails, with the cause alone, and on an answer that breaks off or is longer than 1 GiB.
     pub async fn fetch(&self, request: Request) -> Result<Answer, SendError> {
+        let too_large =
+            || SendError::network("", BoxError::from("the response is larger than 1 GiB"));
+
+        self.fetch_within(request, 1 << 30).await?.ok_or_else(too_large)
+    }
+
+    /// As [`Client::fetch`]; `None` if the body is longer than `max_bytes`.
+    /// # Errors
+    /// As [`Client::fetch`].
+    pub async fn fetch_within(
+        &self,
+        request: Request,
+        max_bytes: usize,
+    ) -> Result<Option<Answer>, SendError> {
         let (response, _span) = self.respond(request, "").await?;
-        Answer::read_whole(response).await.map_err(|error| SendError::network("", error))
+
+        Answer::read_whole(response, max_bytes).await.map_err(|error| SendError::network("", error))
     }
 
     /// Returns the answer once its header is read, and the request's span, which ends with the body. Texts of errors begin with `what`.

@@ -390,7 +390,7 @@ fn settings_hash(config: &Config) -> Result<u64, String> {
     let mut hash = Xxh3::new();
     hash_settings(&mut hash, &config.original);
     for path in glob::expand(&config.templates).map_err(|error| error.to_string())? {
-        let text = std::fs::read(&path)
+        let text = tocsin_service::yaml::read_bytes(&path)
             .map_err(|error| format!("open {}: {}", path.display(), reason(&error)))?;
         hash.update(&text);
         hash.update(b"\0");

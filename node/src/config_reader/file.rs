@@ -17,7 +17,7 @@ pub(crate) struct File {
 
 pub(crate) fn file(path: &Path) -> Result<File, Mistakes> {
     let name = path.display().to_string();
-    let bytes = std::fs::read(path).map_err(|error| {
+    let bytes = yaml::read_bytes(path).map_err(|error| {
         Mistake::of_file("", format!("open {name}: {}", reason(&error)))
             .with_code(Code::of_needed_file(&error))
     })?;

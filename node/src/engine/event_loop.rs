@@ -132,7 +132,7 @@ impl Engine {
             listed: ListedSilences::default(),
             heartbeats: Heartbeats::default(),
             large_flushes: JoinSet::new(),
-            deliveries: Deliveries::default(),
+            deliveries: Deliveries::new(shared.options.memory),
             turns: shared.cluster.turns(),
             changed_by_peers: BTreeSet::new(),
             awaiting_one_config: BTreeSet::new(),
@@ -225,6 +225,7 @@ impl Engine {
         self.shared.tables.ledgers.take_changed();
         self.shared.import_log();
         self.shared.owe_deferred_mails();
+        self.shared.plan_waiting_groups();
         if let Some(since) = self.shared.unflushed_since() {
             self.shared.owe_missed(since);
         }
@@ -273,6 +274,7 @@ impl Engine {
             coverage: shared.coverage(),
             recorder: &shared.recorder,
             memory: shared.options.memory,
+            waiting: shared.waiting_groups.load_full(),
         }
     }
 
@@ -354,6 +356,9 @@ impl Engine {
             LoopEvent::Reload((active, done)) => {
                 let old = self.shared.activate(active);
                 self.update_listed();
+                if self.shared.waiting_groups.load().route.is_some() {
+                    self.shared.plan_waiting_groups();
+                }
                 self.rebuild(Occasion::Load);
                 old.stop.cancel();
                 self.deliveries.clear(&self.shared.active.load());

@@ -53,6 +53,7 @@ pub(crate) use read::known::LastFired;
 pub use read::outage_view::OutageView;
 pub use read::outages::FoundOutages;
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
+pub use read::report::{RankedReport, Ranking};
 pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;
 pub use reload::all_nodes::ClusterReload;

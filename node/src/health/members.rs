@@ -33,6 +33,8 @@ pub(super) struct PeerReport {
     pub(super) teams: BTreeMap<String, u64>,
     #[serde(default)]
     pub(super) refusals: Vec<RefusalStreak>,
+    /// Release 2.0.0 sends none.
+    pub(super) memory_budget_bytes: Option<usize>,
 }
 
 /// Everything that is known about a member.
@@ -90,7 +92,8 @@ pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
     for check in [starting, stuck, storage, clock, reload, unknown] {
         findings.extend(live.iter().copied().filter_map(check));
     }
-    for compare in [versions, configurations, secrets, secret_files, silence_files, logins] {
+    for compare in [versions, configurations, secrets, secret_files, silence_files, logins, budgets]
+    {
         findings.extend(compare(&live));
     }
     findings
@@ -275,6 +278,27 @@ fn logins(nodes: &[&Node]) -> Option<Finding> {
         "The nodes' users, tokens or grants differ.",
         &format!("One version is in effect on {names}. A removed login may still work."),
         "Copy the same access file and the same users of `web.yml` to all nodes.",
+    ))
+}
+
+/// Equal machines report slightly different sizes, and a third more or less changes little.
+fn budgets(nodes: &[&Node]) -> Option<Finding> {
+    let budget = |node: &Node| node.report.as_ref()?.memory_budget_bytes;
+    let all = || nodes.iter().filter_map(|node| budget(node));
+    if all().min()? >= all().max()? / 3 * 2 {
+        return None;
+    }
+
+    let budgets = compare(nodes, |node| Some(format!("{} MiB", budget(node)? >> 20)))?;
+    Some(Finding::new(
+        Code::MemoryBudgetsDiffer,
+        "",
+        "The nodes have very different memory budgets.",
+        &format!(
+            "The budget is {budgets}. Each node stores everything, so the smallest budget decides \
+             how much history all nodes keep."
+        ),
+        "Give the nodes equal memory, or the same --memory.limit.",
     ))
 }
 

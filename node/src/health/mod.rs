@@ -249,6 +249,7 @@ impl Health {
             logins_digest: *self.logins_digest.lock(),
             teams: config.teams.hashes.clone(),
             refusals: self.refusals.recent(self.engine.now()),
+            memory_budget_bytes: Some(self.engine.options().memory.total()),
             process: Process {
                 revision: tocsin_service::revision::get().to_owned(),
                 platform: format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),

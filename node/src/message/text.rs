@@ -86,7 +86,7 @@ fn readable(part: ReadablePart, now: Timestamp) -> Function {
 
 /// Reads a file. Bytes that are no UTF-8 are replaced, because Go accepts them.
 pub(crate) fn read_template(path: &Path) -> std::io::Result<String> {
-    let bytes = match String::from_utf8(std::fs::read(path)?) {
+    let bytes = match String::from_utf8(tocsin_service::yaml::read_bytes(path)?) {
         Ok(text) => return Ok(text),
         Err(error) => error,
     };

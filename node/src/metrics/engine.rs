@@ -146,7 +146,7 @@ impl EngineMetrics {
         const CONSUMERS_MAX: usize = 5;
 
         self.consumers.clear();
-        for LimitStatus { kind, usage } in &totals.limits {
+        for LimitStatus { kind, usage, .. } in &totals.limits {
             let ratio = |amount: usize| float(amount as u64) / float(usage.max as u64);
             self.limits.with(&[kind.label()]).set(ratio(usage.used));
             for (name, held) in usage.large.iter().take(CONSUMERS_MAX) {

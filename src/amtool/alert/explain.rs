@@ -3,7 +3,6 @@
 //! A node states the delivery itself. For Alertmanager, the command derives what it
 //! can from the configuration.
 
-use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use tocsin_core::label::Labels;
@@ -23,6 +22,7 @@ use super::index::indexed;
 use super::missed_route::MissedRoutes;
 use super::near_miss::near_misses;
 use super::query::States;
+use super::sources::Sources;
 use super::timeline::Timelines;
 use super::{measured_label, skipped_parent};
 use crate::amtool::cli::AlertExplainFlags;
@@ -63,14 +63,8 @@ pub(in crate::amtool) async fn run(
     let filters: Vec<(&str, &str)> =
         matchers.iter().map(|text| ("filter", text.as_str())).collect();
     let groups: Vec<Group> = client.read("/alerts/groups", &filters).await?;
-    // What inhibits may be an alert that nobody asked about.
-    let inhibited = alerts.iter().any(|alert| !alert.status.inhibited_by.is_empty());
-    let others: Vec<Alert> = match inhibited || !config.inhibit.is_empty() {
-        true => client.read("/alerts", &States::ALL.query(&[])).await?,
-        false => Vec::new(),
-    };
+    let sources = Sources::find(&client, &config.inhibit, &alerts, NEAR_MISSES_MAX).await?;
     let labels = |alert: &Alert| alert.labels.iter().collect::<Labels>();
-    let sources = Vec::from_iter(others.iter().map(labels));
     let histories = Histories::ask(&client, &group_labels(&alerts, &config.routes)).await?;
     let upcoming: Vec<Upcoming> =
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
@@ -82,7 +76,6 @@ pub(in crate::amtool) async fn run(
     });
     let members = indexed(members);
     let upcoming = indexed(upcoming.iter().map(|one| (&*one.fingerprint, one)));
-    let others = HashMap::from_iter(others.iter().map(|other| (&*other.fingerprint, other)));
     let mut missed_routes = MissedRoutes::new(&config.routes);
 
     let mut text = String::new();
@@ -94,7 +87,7 @@ pub(in crate::amtool) async fn run(
         text.push_str(&paths(alert, &config, (&deliveries, &histories, &timelines), context));
         text.push_str(&skipped_parent::lines(&config, &labels(alert)));
         text.push_str(&held(members.get(&*alert.fingerprint).map_or(&[], Vec::as_slice)));
-        text.push_str(&hindrances(alert, &others, &client, context).await);
+        text.push_str(&hindrances(alert, &sources, &client, context).await);
         if place < NEAR_MISSES_MAX {
             text.extend(doubles.line(&labels(alert)));
 
@@ -246,7 +239,7 @@ fn held(groups: &[(&Group, &Alert)]) -> String {
 /// Silences and inhibiting alerts.
 async fn hindrances(
     alert: &Alert,
-    others: &HashMap<&str, &Alert>,
+    sources: &Sources,
     client: &Client,
     context: &Context<'_>,
 ) -> String {
@@ -273,8 +266,10 @@ async fn hindrances(
         };
     }
     for fingerprint in &alert.status.inhibited_by {
-        let source = others.get(&**fingerprint);
-        let source = source.map_or_else(String::new, |source| shown(&source.labels));
+        let source = sources
+            .alerts
+            .get(fingerprint)
+            .map_or_default(|labels| shown(&tocsin_node::shapes::pairs(labels)));
         let _ = writeln!(text, "  inhibited by alert {source} ({fingerprint})");
     }
     if text.is_empty() && alert.status.state == "active" {

@@ -17,5 +17,6 @@ pub(super) mod preview;
 pub(super) mod query;
 pub(super) mod report;
 mod skipped_parent;
+mod sources;
 mod timeline;
 pub(super) mod unack;

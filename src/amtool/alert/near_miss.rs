@@ -4,10 +4,12 @@ use tocsin_core::inhibit::Rule;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{Matcher, Matchers};
 
-/// For each rule that nearly inhibits the alert: what has missed. `all` are the firing alerts.
-pub(super) fn near_misses(rules: &[Rule], alert: &Labels, all: &[Labels]) -> Vec<String> {
+use super::sources::Sources;
+
+/// For each rule that nearly inhibits the alert: what has missed.
+pub(super) fn near_misses(rules: &[Rule], alert: &Labels, all: &Sources) -> Vec<String> {
     let explain = |(number, rule): (usize, &Rule)| {
-        let sources = all.iter().filter(|source| *source != alert);
+        let sources = all.alerts.values().filter(|source| *source != alert);
         let (source, misses) = sources
             .filter_map(|source| Some((source, misses(rule, source, alert, all)?)))
             .min_by_key(|(_, misses)| misses.len())?;
@@ -24,8 +26,10 @@ pub(super) fn near_misses(rules: &[Rule], alert: &Labels, all: &[Labels]) -> Vec
 }
 
 /// `None` unless the pair is close to the rule.
-fn misses(rule: &Rule, source: &Labels, target: &Labels, all: &[Labels]) -> Option<Vec<String>> {
-    let is_unknown = |matcher: &Matcher| !all.iter().any(|alert| alert.has(matcher.name()));
+fn misses(rule: &Rule, source: &Labels, target: &Labels, all: &Sources) -> Option<Vec<String>> {
+    let is_unknown = |matcher: &Matcher| {
+        all.are_all && !all.alerts.values().any(|alert| alert.has(matcher.name()))
+    };
     let of_source = failing(&rule.source, source);
     let of_target = failing(&rule.target, target);
     let unequal = Vec::from_iter(
@@ -92,8 +96,11 @@ mod tests {
             (rule("alertname", "Down", "Slo"), "b", None),
             (rule("alertname", "Other", "Slow"), "a", None),
         ] {
-            let all = [alert("Slow", "a"), alert("Down", host)];
-            let found = near_misses(&[rule], &all[0], &all).pop();
+            let mut all = Sources::default();
+            all.are_all = true;
+            all.alerts
+                .extend([("1".into(), alert("Slow", "a")), ("2".into(), alert("Down", host))]);
+            let found = near_misses(&[rule], &alert("Slow", "a"), &all).pop();
 
             assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
             assert!(found.zip(expected).is_none_or(|(found, expected)| found.contains(expected)));

@@ -12,6 +12,10 @@ use crate::amtool::fields::{shown, with_alert_name};
 use crate::amtool::table::{Style, Table};
 use crate::amtool::watch;
 
+const SIMPLE_HEAD: &[&str] = &["Alertname", "Starts At", "Summary", "State"];
+const EXTENDED_HEAD: &[&str] =
+    &["Labels", "Annotations", "Starts At", "Ends At", "Generator URL", "State"];
+
 /// Runs it.
 pub(in crate::amtool) async fn run(
     flags: &AlertQueryFlags,
@@ -74,17 +78,28 @@ pub(in crate::amtool) async fn ask(
     let mut query = states.query(matchers);
     query.extend(receiver.map(|receiver| ("receiver", receiver)));
     let body = client.get("/alerts", &query).await?;
+    let alerts: Vec<&RawValue> = client.parse("/alerts", &body)?;
     if context.output() == Output::Json {
-        let alerts: Vec<Box<RawValue>> = client.parse("/alerts", &body)?;
         return go_json(&alerts).map_err(Failure::why);
     }
-    let mut alerts: Vec<Alert> = client.parse("/alerts", &body)?;
     if alerts.is_empty() && context.console.is_terminal() && !context.watches {
         note_suppressed(client, &query, context).await;
     }
-    alerts.sort_by_key(|alert| alert.starts_at.at());
-    let table = if context.output() == Output::Simple { simple } else { extended };
-    Ok(table(&alerts, context).text(context.console.colour()))
+
+    // A parsed alert takes several times the memory of its row, so only one is kept at a time.
+    let is_simple = context.output() == Output::Simple;
+    let row = if is_simple { simple_row } else { extended_row };
+    let mut rows = Vec::with_capacity(alerts.len());
+    for json in alerts {
+        let alert: Alert = client.parse("/alerts", json.get().as_bytes())?;
+        rows.push((alert.starts_at.at(), row(&alert, context)));
+    }
+    drop(body);
+    rows.sort_by_key(|(starts_at, _)| *starts_at);
+
+    let mut table = Table::new(if is_simple { SIMPLE_HEAD } else { EXTENDED_HEAD });
+    rows.into_iter().for_each(|(_, row)| table.row(row));
+    Ok(table.text(context.console.colour()))
 }
 
 /// Tells a person whose query has found nothing about the alerts that it leaves out.
@@ -114,32 +129,24 @@ fn state(alert: &Alert) -> (String, Style) {
     (alert.status.state.clone(), style)
 }
 
-fn simple(alerts: &[Alert], context: &Context<'_>) -> Table {
-    let mut table = Table::new(&["Alertname", "Starts At", "Summary", "State"]);
-    for alert in alerts {
-        let text = |pairs: &Pairs, name| pairs.get(name).cloned().unwrap_or_default();
-        table.row([
-            plain(text(&alert.labels, "alertname")),
-            plain(context.date(&alert.starts_at)),
-            plain(text(&alert.annotations, "summary")),
-            state(alert),
-        ]);
-    }
-    table
+fn simple_row(alert: &Alert, context: &Context<'_>) -> Vec<(String, Style)> {
+    let text = |pairs: &Pairs, name| pairs.get(name).cloned().unwrap_or_default();
+
+    vec![
+        plain(text(&alert.labels, "alertname")),
+        plain(context.date(&alert.starts_at)),
+        plain(text(&alert.annotations, "summary")),
+        state(alert),
+    ]
 }
 
-fn extended(alerts: &[Alert], context: &Context<'_>) -> Table {
-    let head = ["Labels", "Annotations", "Starts At", "Ends At", "Generator URL", "State"];
-    let mut table = Table::new(&head);
-    for alert in alerts {
-        table.row([
-            plain(shown(&alert.labels)),
-            plain(shown(&alert.annotations)),
-            plain(context.date(&alert.starts_at)),
-            plain(context.date(&alert.ends_at)),
-            plain(alert.generator_url.clone()),
-            state(alert),
-        ]);
-    }
-    table
+fn extended_row(alert: &Alert, context: &Context<'_>) -> Vec<(String, Style)> {
+    vec![
+        plain(shown(&alert.labels)),
+        plain(shown(&alert.annotations)),
+        plain(context.date(&alert.starts_at)),
+        plain(context.date(&alert.ends_at)),
+        plain(alert.generator_url.clone()),
+        state(alert),
+    ]
 }

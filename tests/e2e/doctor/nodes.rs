@@ -264,3 +264,13 @@ fn a_refused_write_of_another_website_is_a_note_on_every_node() {
     shows(other, "/status", "allow only an origin that you know");
     assert!(!http::get(other, "/alerts").expect("responds").body.contains("karma.example"));
 }
+
+#[test]
+fn a_much_smaller_memory_budget_is_reported() {
+    let mut site = Site::new(2);
+    let port = site.nodes[0].port;
+    site.restart(0, &["--memory.limit=1GiB"]);
+    site.restart(1, &["--memory.limit=128MiB"]);
+
+    site.finds(port, "memory_budgets_differ", "128 MiB on n1");
+}

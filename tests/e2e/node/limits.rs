@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::eventually;
 use crate::harness::http::{self, Answer};
 use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, firing};
+use crate::harness::{eventually, from_now};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -118,4 +118,66 @@ fn a_large_message_delays_no_other_page() {
     });
     page(node, &sink);
     node.kill();
+}
+
+#[test]
+fn a_huge_configuration_file_is_refused() {
+    let topology = start(&Sink::start(), "");
+    let node = &topology.nodes[0];
+    std::fs::write(node.config_file(), "#".repeat(17 << 20)).expect("writable");
+
+    let refusal = node.reload();
+    assert!(refusal.body.contains("larger than the limit of 16 MiB"), "{}", refusal.body);
+}
+
+#[test]
+fn explain_finds_sources_and_near_misses_beside_a_storm() {
+    let config = "
+route: {receiver: nobody}
+receivers: [name: nobody]
+inhibit_rules:
+  - {source_matchers: [alertname=Down], target_matchers: [alertname=Slow], equal: [host]}
+";
+    let topology = Topology::start_with(1, config, &[], "1s");
+    let node = &topology.nodes[0];
+    let alert = |name: &str, host: &str| json!({"labels": {"alertname": name, "host": host}});
+
+    let storm = (0..300).map(|at| alert("Storm", &format!("{at:05000}")));
+    let others = [alert("Down", "a"), alert("Slow", "a"), alert("Slow", "a:9100")];
+    assert_eq!(node.post("/api/v2/alerts", &storm.chain(others).collect()).status, 200);
+
+    let (_, text) = node.amtool("alert explain Slow");
+    assert!(text.contains(r#"inhibited by alert alertname="Down" host="a""#), "{text}");
+    assert!(text.contains("host must be equal"), "{text}");
+}
+
+#[test]
+fn an_automatic_reload_that_lacks_memory_is_tried_again() {
+    let config = "
+route: {receiver: hook, group_by: [alertname], group_wait: 0s, group_interval: 1s}
+receivers: [{name: hook}]
+";
+    let flags = ["--memory.limit=64MiB", "--config.auto-reload-interval=200ms"];
+    let topology = Topology::start_with(1, config, &flags, "1s");
+    let node = &topology.nodes[0];
+    let post = |ends_at: String| {
+        (0..50).for_each(|at| {
+            let labels = json!({"alertname": "Crash", "trace": format!("{at:060000}")});
+            let alerts = json!([{"labels": labels, "endsAt": ends_at}]);
+            assert_eq!(node.post("/api/v2/alerts", &alerts).status, 200);
+        });
+    };
+    post(from_now(3600));
+
+    let routes = "routes: [{group_by: ['...'], continue: true}, {group_by: [trace]}]";
+    let regrouping = config.replace("group_by: [alertname]", routes);
+    std::fs::write(node.config_file(), regrouping).expect("writable");
+    eventually("the reload is refused", PATIENCE, || {
+        (node.logged("--memory.limit allows") > 0).then_some(())
+    });
+
+    post(from_now(-1));
+    eventually("the file is loaded", PATIENCE, || {
+        get(node, "/api/v2/status").contains("continue: true").then_some(())
+    });
 }

@@ -8,6 +8,7 @@ mod check;
 mod clients;
 mod flags_and_reload;
 mod forms;
+mod full;
 mod history;
 mod limits;
 mod messages;

@@ -67,6 +67,8 @@ codes! {
     SecretFilesDiffer = "secret_files_differ", Warning,
         "The nodes use different file paths for a destination or a secret.";
     LoginsDiffer = "logins_differ", Warning, "The nodes' users, tokens or grants differ.";
+    MemoryBudgetsDiffer = "memory_budgets_differ", Note,
+        "One node has much less memory than another, and decides what all evict.";
     FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";

@@ -209,6 +209,7 @@ pub(super) async fn read_within(
 
     let length = body.size_hint().exact().and_then(|length| usize::try_from(length).ok());
     let mut permit = None;
+    let mut counted_bytes = UNCOUNTED_MAX_BYTES;
     let mut first: Option<Bytes> = None;
     let mut rest = Vec::new();
     loop {
@@ -229,10 +230,12 @@ pub(super) async fn read_within(
         }
 
         if let Some(budget) = budget
-            && permit.is_none()
-            && have + chunk.len() > UNCOUNTED_MAX_BYTES
+            && have + chunk.len() > counted_bytes
         {
-            permit = budget.reserve(length.unwrap_or(max_bytes)).await;
+            // A body of unknown length counts as small for as long as it is.
+            let is_small = have + chunk.len() <= SMALL_MAX_BYTES;
+            counted_bytes = length.unwrap_or(if is_small { SMALL_MAX_BYTES } else { max_bytes });
+            permit = budget.reserve(counted_bytes).await;
             if permit.is_none() {
                 discard(body).await;
                 return Err(BodyError::Busy);
@@ -271,9 +274,11 @@ impl AsRef<[u8]> for CountedBody {
     }
 }
 
-/// A body counts against its budget once more than this has arrived, so that neither ordinary
-/// requests nor idle clients take part.
-const UNCOUNTED_MAX_BYTES: usize = 64 << 10;
+/// A body counts against its budget once more than this has arrived, so that neither the posts
+/// of a few alerts nor idle clients take part. The limit of connections bounds the rest.
+const UNCOUNTED_MAX_BYTES: usize = 16 << 10;
+/// Bodies up to this length have a part of the budget to themselves.
+pub(super) const SMALL_MAX_BYTES: usize = 64 << 10;
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const DISCARDED_MAX_BYTES: usize = 64 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);

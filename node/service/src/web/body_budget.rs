@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::body::{BodyError, read_within};
+use super::body::{BodyError, SMALL_MAX_BYTES, read_within};
 
 /// Larger bodies have a queue of their own, so that they do not delay the others.
 const MEDIUM_MAX_BYTES: usize = 1 << 20;
@@ -16,10 +16,12 @@ const COPIES: usize = 4;
 /// Below the 10 s after which Prometheus gives up.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The memory for request bodies: one half for large bodies, one half for medium bodies.
+/// The memory for request bodies: one half for large bodies, and one half for medium bodies. Small
+/// bodies have as much as both, so that no storm keeps them out.
 #[derive(Debug)]
 pub struct BodyBudget {
     half_kib: u32,
+    small: Arc<Semaphore>,
     medium: Arc<Semaphore>,
     large: Arc<Semaphore>,
     body_max_bytes: usize,
@@ -31,7 +33,9 @@ impl BodyBudget {
     pub fn new(bytes: usize) -> Self {
         let half_kib = kib(bytes / 2);
         let half = || Arc::new(Semaphore::new(half_kib as usize));
-        Self { half_kib, medium: half(), large: half(), body_max_bytes: bytes }
+        let small = Arc::new(Semaphore::new(bytes >> 10));
+
+        Self { half_kib, small, medium: half(), large: half(), body_max_bytes: bytes }
     }
 
     /// As [`super::read_body`]. The body counts until the returned bytes are dropped.
@@ -42,7 +46,11 @@ impl BodyBudget {
     }
 
     pub(super) async fn reserve(&self, length: usize) -> Option<OwnedSemaphorePermit> {
-        let queue = if length > MEDIUM_MAX_BYTES { &self.large } else { &self.medium };
+        let queue = match length {
+            ..=SMALL_MAX_BYTES => &self.small,
+            _ if length <= MEDIUM_MAX_BYTES => &self.medium,
+            _ => &self.large,
+        };
         let needed = kib(length.saturating_mul(COPIES)).min(self.half_kib);
 
         let permit = Arc::clone(queue).acquire_many_owned(needed);
@@ -68,5 +76,17 @@ mod tests {
 
         drop(first);
         assert!(budget.reserve(2 << 20).await.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_bodies_are_bounded_and_wait_for_no_larger_body() {
+        let budget = BodyBudget::new(1 << 20);
+        let _larger = (budget.reserve(200 << 10).await, budget.reserve(2 << 20).await);
+
+        let mut small = Vec::new();
+        while let Some(permit) = budget.reserve(SMALL_MAX_BYTES).await {
+            small.push(permit);
+        }
+        assert_eq!(small.len(), 4);
     }
 }

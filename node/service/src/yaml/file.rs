@@ -1,15 +1,32 @@
 //! The text of a file, in any encoding in which people save YAML.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use encoding_rs::{DecoderResult, UTF_8};
+
+/// A configuration with 5,000 receivers has about 3 MiB.
+const FILE_MAX_BYTES: u64 = 16 << 20;
+
+/// Reads a file of a configuration without decoding it.
+/// # Errors
+/// When it cannot be read, or is larger than 16 MiB.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if File::open(path)?.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 > FILE_MAX_BYTES {
+        let why = format!("the file is larger than the limit of {} MiB", FILE_MAX_BYTES >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+    }
+
+    Ok(bytes)
+}
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte order mark, as PowerShell and Notepad write it.
 /// # Errors
 /// When it cannot be read, or is neither.
 pub fn read_file(path: &Path) -> io::Result<String> {
-    decode(&std::fs::read(path)?)
+    decode(&read_bytes(path)?)
 }
 
 /// Decodes the content of a file as [`read_file`] does. The text has no byte order mark.

@@ -51,6 +51,8 @@ pub(super) struct AttemptTask {
     pub(super) response_times: Arc<ResponseTimes>,
     pub(super) slot: Arc<Slot>,
     pub(super) series: Option<Box<Series>>,
+    /// See [`group_bytes`].
+    pub(super) group_bytes: usize,
 }
 
 /// What the attempts share that count as one notification.
@@ -186,6 +188,15 @@ pub(super) fn due(
     (!waits).then_some(content)
 }
 
+/// The memory of a message that lists all alerts of the group.
+pub(super) fn group_bytes(Flush { shared, batch, .. }: &Flush) -> usize {
+    let mut bytes = 0;
+    shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
+        bytes += alert.size().message_bytes();
+    });
+    bytes
+}
+
 impl AttemptTask {
     pub(super) async fn run(mut self) -> AttemptReport {
         let outcome = AssertUnwindSafe(self.attempt()).catch_unwind().await.unwrap_or_else(|_| {
@@ -202,7 +213,7 @@ impl AttemptTask {
 
     async fn attempt(&mut self) -> AttemptOutcome {
         let flush = Arc::clone(&self.flush);
-        let bytes = self.group_bytes();
+        let bytes = self.group_bytes;
         let is_large = bytes > SMALL_GROUP_MAX_BYTES;
         let mut memory = None;
         if is_large {
@@ -260,13 +271,9 @@ impl AttemptTask {
         &self.flush.integrations()[self.index]
     }
 
-    fn group_bytes(&self) -> usize {
-        let Flush { shared, batch, .. } = &*self.flush;
-        let mut bytes = 0;
-        shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
-            bytes += alert.size().message_bytes();
-        });
-        bytes
+    /// The memory of the message, unless that is large and so has another share.
+    pub(super) fn small_message_bytes(&self) -> usize {
+        if self.group_bytes > SMALL_GROUP_MAX_BYTES { 0 } else { self.group_bytes }
     }
 
     /// False if a peer's attempt has failed while this node asked: another node may be next now.

@@ -12,7 +12,9 @@ use tocsin_service::host::random_unit;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
+use super::attempt::{
+    AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due, group_bytes,
+};
 use super::claim::turns;
 use super::fallback::{Stall, Watch, has_fallback, record_stall, time_to_deadline};
 use super::lane::Slot;
@@ -172,6 +174,7 @@ impl Job {
             response_times,
             slot,
             series: self.tally.series.take(),
+            group_bytes: group_bytes(&self.flush),
         }
     }
 

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::DeliveryId;
 use super::order::{Order, Place};
 use super::overdue::ResponseTimes;
+use super::share::Room;
 
 /// Attempts per integration that may be under way: a crash repeats no more than these.
 const REQUESTS_MAX: usize = 64;
@@ -44,6 +45,8 @@ pub(super) struct RequestLane {
     /// request, until their own request ends.
     pub(super) held_up: BTreeSet<DeliveryId>,
     pub(super) response_times: Arc<ResponseTimes>,
+    /// Whether the integration is among those that wait for memory.
+    pub(super) awaits_memory: bool,
     running: usize,
     /// Only routes with attempts under way.
     running_by_route: BTreeMap<RouteIndex, Vec<Arc<Slot>>>,
@@ -66,14 +69,16 @@ impl RequestLane {
 
     /// Takes the next delivery that may start. If all slots are taken, a route gets an extra slot
     /// while it has no attempt under way, or only overdue ones, unless the service forbids that.
-    pub(super) fn pop_next(&mut self) -> Option<(Place, DeliveryId)> {
-        if self.service_max.is_some_and(|max| self.running >= max) {
+    pub(super) fn pop_next(&mut self, room: Room) -> Option<(Place, DeliveryId)> {
+        if room == Room::Nothing || self.service_max.is_some_and(|max| self.running >= max) {
             return None;
         }
 
-        let has_room = !self.is_full();
+        let has_room = room == Room::Any && !self.is_full();
         let are_overdue = |slots: &Vec<Arc<Slot>>| {
-            self.running < REQUESTS_WITH_OVERDUE_MAX && slots.iter().all(|slot| slot.is_overdue())
+            room == Room::Any
+                && self.running < REQUESTS_WITH_OVERDUE_MAX
+                && slots.iter().all(|slot| slot.is_overdue())
         };
         let admits = |route| has_room || self.running_by_route.get(&route).is_none_or(are_overdue);
         self.queue.pop(admits)
@@ -108,8 +113,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overdue_requests_stay_bounded_and_within_the_limit_of_the_service() {
-        for (service_max, expected) in [(None, REQUESTS_WITH_OVERDUE_MAX), (Some(3), 3)] {
+    fn overdue_requests_stay_bounded_and_within_the_limits_of_service_and_memory() {
+        for (service_max, room, expected) in [
+            (None, Room::Any, REQUESTS_WITH_OVERDUE_MAX),
+            (Some(3), Room::Any, 3),
+            (None, Room::Reserve, 1),
+            (None, Room::Nothing, 0),
+        ] {
             let mut lane = RequestLane { service_max, ..RequestLane::default() };
             for number in 0..1_000 {
                 let place =
@@ -117,7 +127,7 @@ mod tests {
                 lane.queue.insert(place, (GroupId(number), 0));
             }
 
-            while let Some((place, _)) = lane.pop_next() {
+            while let Some((place, _)) = lane.pop_next(room) {
                 lane.start(place.route, "group".into()).mark_overdue();
             }
             assert_eq!(lane.running, expected);

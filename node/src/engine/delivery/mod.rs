@@ -15,9 +15,10 @@ mod overdue;
 mod progress;
 mod record;
 mod retry;
+mod share;
 mod tally;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +35,7 @@ pub(super) use claim::group_key_of;
 
 use super::active::ActiveConfig;
 use super::flush::{Flush, GroupContent};
+use crate::budget::MemoryBudget;
 use crate::engine::state::losses::LossKind;
 use attempt::AttemptReport;
 use gates::{GateKey, Gates, Ticket};
@@ -41,6 +43,7 @@ use job::Job;
 use lane::{RequestLane, Slot};
 use order::{Class, Order, Place};
 use progress::Next;
+use share::{AttemptShare, Room};
 
 /// Deliveries that resume before the loop takes another event.
 const RESUMED_MAX: usize = 64;
@@ -53,17 +56,22 @@ const GATE_WAIT_MAX: Duration = Duration::from_secs(300);
 const PEER_TURN: Duration = Duration::from_secs(1);
 /// So many rate-limited requests in a row count as a turn: the limit may be the message's own.
 const REFUSALS_PER_TURN: u8 = 3;
+/// The attempts that each response lets its integration start while memory is short. With more
+/// than one, a healthy integration gets back to its usual number of requests.
+const STARTS_PER_RESPONSE: usize = 2;
 
 /// A group, and the index of an integration in the group's receiver.
 type DeliveryId = (GroupId, usize);
 
 /// All deliveries of this node.
-#[derive(Default)]
 pub(super) struct Deliveries {
     rows: BTreeMap<DeliveryId, Box<Delivery>>,
     /// The ends of all waits.
     timers: BTreeSet<(Instant, DeliveryId)>,
     lanes: BTreeMap<u64, RequestLane>,
+    memory: AttemptShare,
+    /// The integrations that have found even the reserve full, in the order of their turns.
+    awaiting_memory: VecDeque<u64>,
     gates: Gates<DeliveryId>,
     tasks: JoinSet<Finished>,
     last_number: u64,
@@ -98,17 +106,27 @@ pub(super) enum Finished {
         id: DeliveryId,
         lane: u64,
         slot: Arc<Slot>,
+        message_bytes: usize,
         report: AttemptReport,
     },
     /// `group` is `None` after a panic.
-    Evaluation {
-        id: DeliveryId,
-        flush: Arc<Flush>,
-        group: Option<GroupContent>,
-    },
+    Evaluation { id: DeliveryId, flush: Arc<Flush>, group: Option<GroupContent> },
 }
 
 impl Deliveries {
+    pub(super) fn new(memory: MemoryBudget) -> Self {
+        Self {
+            rows: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            lanes: BTreeMap::new(),
+            memory: AttemptShare::new(memory),
+            awaiting_memory: VecDeque::new(),
+            gates: Gates::default(),
+            tasks: JoinSet::new(),
+            last_number: 0,
+        }
+    }
+
     /// Hands a flush to the deliveries of its group. `due` is the result of [`Flush::run`].
     pub(super) fn flushed(&mut self, flush: Flush, due: &[Option<Urgency>]) {
         let flush = Arc::new(flush);
@@ -239,12 +257,12 @@ impl Deliveries {
         });
     }
 
-    /// Starts the deliveries whose route's requests have become overdue.
+    /// Starts the deliveries whose route's requests have become overdue, or that have memory now.
     pub(super) fn fill_extra_slots(&mut self) {
         let crowded = self.lanes.iter().filter(|(_, lane)| !lane.queue.is_empty());
 
         for key in Vec::from_iter(crowded.map(|(key, _)| *key)) {
-            self.fill_slots(key);
+            self.fill_slots(key, 0);
         }
     }
 
@@ -326,7 +344,8 @@ impl Deliveries {
 
     pub(super) fn conclude(&mut self, task: Finished) {
         match task {
-            Finished::Attempt { id, lane, slot, report } => {
+            Finished::Attempt { id, lane, slot, message_bytes, report } => {
+                self.release_memory(message_bytes);
                 self.conclude_attempt(id, lane, &slot, report);
             }
             Finished::Evaluation { id, flush, group } => {
@@ -370,9 +389,10 @@ impl Deliveries {
         slot: &Arc<Slot>,
         report: AttemptReport,
     ) {
+        let is_answered = report.is_answered();
         if let Some(lane) = self.lanes.get_mut(&lane) {
             lane.finish(id, slot);
-            if report.is_answered() {
+            if is_answered {
                 lane.silent_since = None;
             }
         }
@@ -388,7 +408,19 @@ impl Deliveries {
                 self.peer_progressed(Some(group), Duration::ZERO);
             }
         }
-        self.fill_slots(lane);
+        self.fill_slots(lane, if is_answered { STARTS_PER_RESPONSE } else { 0 });
+    }
+
+    /// Gives the memory of an attempt to the integrations that have waited longest.
+    fn release_memory(&mut self, message_bytes: usize) {
+        self.memory.remove(message_bytes);
+
+        while self.memory.room(false) != Room::Nothing
+            && let Some(key) = self.awaiting_memory.pop_front()
+        {
+            self.lanes.entry(key).and_modify(|lane| lane.awaits_memory = false);
+            self.fill_slots(key, 0);
+        }
     }
 
     fn conclude_delivery(&mut self, id: DeliveryId, report: AttemptReport) {
@@ -498,11 +530,11 @@ impl Deliveries {
         let lane = self.lanes.entry(key).or_default();
         lane.service_max = job.requests_max();
         lane.queue.insert(place, id);
-        if lane.is_full() && job.has_fallback() {
+        if (lane.is_full() || self.memory.room(false) != Room::Any) && job.has_fallback() {
             lane.held_up.insert(id);
         }
 
-        self.fill_slots(key);
+        self.fill_slots(key, 0);
     }
 
     /// Shortens the wait of a delivery, if it waits.
@@ -517,17 +549,27 @@ impl Deliveries {
         }
     }
 
-    fn fill_slots(&mut self, key: u64) {
+    /// The first `earned` attempts follow a response; see [`AttemptShare::room`].
+    fn fill_slots(&mut self, key: u64, mut earned: usize) {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while let Some((place, id)) = lane.pop_next() {
+        while let Some((place, id)) = lane.pop_next(self.memory.room(earned > 0)) {
             let Some(delivery) = self.rows.get_mut(&id) else { continue };
             let slot = lane.start(place.route, Arc::clone(delivery.job.group_key()));
+            earned = earned.saturating_sub(1);
 
             delivery.stage = Stage::Running;
             let attempt = delivery.job.attempt(Arc::clone(&lane.response_times), Arc::clone(&slot));
+            let message_bytes = attempt.small_message_bytes();
+            self.memory.add(message_bytes);
             self.tasks.spawn(async move {
-                Finished::Attempt { id, lane: key, slot, report: attempt.run().await }
+                let report = attempt.run().await;
+                Finished::Attempt { id, lane: key, slot, message_bytes, report }
             });
+        }
+
+        let lacks_memory = self.memory.room(false) == Room::Nothing && !lane.queue.is_empty();
+        if lacks_memory && !std::mem::replace(&mut lane.awaits_memory, true) {
+            self.awaiting_memory.push_back(key);
         }
 
         let silent_since = lane.silent_since.unwrap_or_else(Instant::now);

@@ -14,6 +14,7 @@ use super::Handle;
 use crate::engine::read::backlog::IntegrationName;
 use crate::engine::read::outage_view::OutageView;
 use crate::engine::read::outages::FoundOutages;
+use crate::engine::read::report::{RankedReport, Ranking};
 use crate::engine::tables::history::{Failing, HistoryTable};
 use crate::engine::tables::nflog::LogTable;
 use crate::engine::tables::pairs::Iter as PairIter;
@@ -123,8 +124,16 @@ impl Handle {
     /// The last week of the alerts whose labels `wanted` accepts, summed by the labels that `by`
     /// names. An empty `receiver` stands for all.
     #[must_use]
-    pub fn report(&self, by: &str, receiver: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
-        self.shared.report(by, receiver, wanted)
+    pub fn report(
+        &self,
+        by: &str,
+        receiver: &str,
+        ranking: Ranking,
+        wanted: impl Fn(&Labels) -> bool,
+    ) -> RankedReport {
+        let report = Report::new(by, self.now()).for_receiver(receiver);
+
+        RankedReport::new(std::sync::Arc::clone(&self.shared), report, ranking, wanted)
     }
 
     /// Notifications begun for a receiver since the start, and those of them that were given up.

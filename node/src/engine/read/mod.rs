@@ -8,6 +8,7 @@ pub(super) mod outage_view;
 pub(super) mod outages;
 mod preview;
 pub(super) mod query;
+pub(super) mod report;
 mod timelines;
 pub(super) mod totals;
 pub(super) mod upcoming;

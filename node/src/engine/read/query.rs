@@ -49,6 +49,15 @@ impl Default for AlertQuery {
     }
 }
 
+impl AlertQuery {
+    /// The labels that every wanted alert has.
+    fn required_labels(&self) -> Vec<(&str, &str)> {
+        let equal = self.matchers.iter().filter(|one| one.op() == MatchOp::Equal);
+
+        equal.map(|one| (one.name(), one.value())).filter(|(_, value)| !value.is_empty()).collect()
+    }
+}
+
 /// Which groups are wanted.
 #[derive(Debug, Clone)]
 pub struct GroupQuery {
@@ -193,10 +202,8 @@ impl<'a> QueryContext<'a> {
             known.map(|receiver| receiver.labels.clone()).unwrap_or_default()
         };
         let wanted = |route: &Route| {
-            query.receiver.as_ref().is_none_or(|regex| regex.is_match(&route.receiver)) && {
-                let labels = labels(&route.receiver);
-                query.receiver_matchers.iter().all(|one| one.filters(&labels))
-            }
+            query.receiver.as_ref().is_none_or(|regex| regex.is_match(&route.receiver))
+                && query.receiver_matchers.iter().all(|one| one.filters(&labels(&route.receiver)))
         };
         Some(routes.iter().map(|(_, route)| wanted(route)).collect())
     }
@@ -213,9 +220,7 @@ pub(in crate::engine) fn alerts(shared: &Shared, query: &AlertQuery) -> Vec<Fing
     let context = QueryContext::new(shared, &active);
     let routes = context.wanted_routes(query, active.routes());
     let mut found = Vec::new();
-    let equal = query.matchers.iter().filter(|one| one.op() == MatchOp::Equal);
-    let equal = equal.map(|one| (one.name(), one.value())).filter(|(_, value)| !value.is_empty());
-    shared.tables.alerts.scan_having(&equal.collect::<Vec<_>>(), |alert| {
+    shared.tables.alerts.scan_having(&query.required_labels(), |alert| {
         let leads = |wanted: &Vec<bool>| leads_to(active.routes(), wanted, &alert);
         if context.wants(query, &alert) && routes.as_ref().is_none_or(leads) {
             found.push(alert.fingerprint());
@@ -287,14 +292,19 @@ pub(in crate::engine) fn members(shared: &Shared, query: &GroupQuery) -> Vec<Gro
     groups
 }
 
-/// The groups whose receivers are wanted, with all their members; both in no order. It only copies: flushes wait for the lock.
+/// The groups whose routes may have wanted alerts, with all their members; both in no order. It
+/// only copies, because flushes wait for the lock.
 fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -> Vec<GroupView> {
     let mut muted_by: HashMap<u32, Vec<String>> = HashMap::new();
     shared.dispatch.read(|groups| {
         let wanted = context.wanted_routes(&query.alerts, groups.routes());
+        let labels = query.alerts.required_labels();
+        let reachable = (!labels.is_empty()).then(|| groups.routes().reachable_with(&labels));
         let is_wanted = |group: &Group| {
-            wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
+            let has = |routes: &Vec<bool>| routes.get(group.route.0 as usize) == Some(&true);
+            wanted.as_ref().is_none_or(has) && reachable.as_ref().is_none_or(has)
         };
+
         let mut views = Vec::new();
         for group in groups.iter().filter(|group| is_wanted(group)) {
             let Some(route) = RouteRef::new(groups.routes(), group.route) else { continue };

@@ -3,8 +3,6 @@
 
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
-use tocsin_core::label::Labels;
-use tocsin_core::report::{GroupTimeline, Report};
 use tocsin_core::resolution;
 use tocsin_core::timeline::{EndCause, MutedBy, Observation, Timeline};
 
@@ -64,33 +62,5 @@ impl Shared {
             (one.alert, one.silence.updated_at.max(one.resolved_at.unwrap_or_default()))
         });
         self.tables.timelines.find(max, &changes.collect(), wanted)
-    }
-
-    /// See [`crate::engine::Handle::report`].
-    pub(in crate::engine) fn report(
-        &self,
-        by: &str,
-        receiver: &str,
-        wanted: impl Fn(&Labels) -> bool,
-    ) -> Report {
-        let now = self.clock.now();
-        let mut report = Report::new(by, now).for_receiver(receiver);
-
-        self.tables.timelines.each_alert(|timelines| {
-            let timelines = timelines.into_iter().filter(|one| wanted(&one.labels));
-            let timelines = Vec::from_iter(timelines.map(|one| self.current_timeline(one)));
-            let Some(AlertTimeline { labels, .. }) = timelines.first() else { return };
-
-            // The end of an alert is not noted in a group that a reload has removed.
-            let times = self.tables.alerts.with(labels.fingerprint(), |alert| alert.times());
-            let fires = times.is_some_and(|times| !times.is_past_end(now));
-            let groups = timelines.iter().map(|one| GroupTimeline {
-                receiver: &one.receiver,
-                group_key: &one.group_key,
-                timeline: &one.timeline,
-            });
-            report.add(labels, fires, groups);
-        });
-        report
     }
 }

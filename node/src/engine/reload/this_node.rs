@@ -19,6 +19,7 @@ use crate::config::teams::{Earlier, copies, load_with};
 use crate::config::{self, Config, LOAD_DEADLINE, LOADING};
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
+use crate::engine::state::limits::regrouping::Overcharge;
 use crate::message::Templates;
 use crate::notify::{NotifierEnv, SmtpAccounts};
 use crate::options::Options;
@@ -79,6 +80,9 @@ pub enum ReloadError {
     /// A file hangs, or the host allows no thread.
     #[error("the configuration's files cannot be read: {0}")]
     Host(#[from] HostError),
+    /// The stored alerts would not fit into the memory with the new routes.
+    #[error(transparent)]
+    Memory(#[from] Overcharge),
     /// The retry of a slow team would also load edits that await their reload.
     #[error("other files have changed too; run `tocsin amtool config reload`")]
     OtherChanges,
@@ -96,6 +100,7 @@ impl ReloadError {
             Self::Unreadable(_)
             | Self::Templates(_)
             | Self::Host(_)
+            | Self::Memory(_)
             | Self::OtherChanges
             | Self::Stopping => {
                 vec![self.to_string()]
@@ -195,7 +200,10 @@ pub(in crate::engine) async fn reload(
         );
         return Ok(());
     }
-    reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
+    // The same files fit once the storm is over, so an automatic reload tries them again.
+    if !matches!(loaded, Err(ReloadError::Memory(_))) {
+        reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
+    }
     if let Ok(active) = &loaded {
         reloader.problems.lock().note_load(Ok(&active.config));
     }
@@ -272,7 +280,7 @@ async fn load_with_notes(
     shared: &Arc<Shared>,
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
-    let mut active = load_again(shared, held.clone()).await?;
+    let active = load_again(shared, held.clone()).await?;
 
     // Templates and silences must not vanish because their directory has become unreadable.
     let known = Arc::clone(&shared.active.load().config);
@@ -280,6 +288,10 @@ async fn load_with_notes(
     {
         return Err(ReloadError::Unreadable(error.clone()));
     }
+
+    let owner = Arc::clone(shared);
+    let checked = host::compute(move || owner.check_charge(&active).map(|()| active));
+    let mut active = checked.await.map_err(|_| ReloadError::Stopping)??;
 
     // A retry must not give this node a version that its peers have held back.
     if shared.cluster.view().known > 1 {

@@ -7,7 +7,7 @@ use tocsin_cluster::{Table, Writer, backup};
 use tocsin_core::time;
 
 use super::Shared;
-use crate::engine::tables::evictions::{Evictable, written_at};
+use crate::engine::tables::evictions::{Evictable, stamped_at};
 use crate::engine::tables::horizons::{Horizon, HorizonTable};
 
 /// Sources resend their alerts within this time after a migration.
@@ -59,7 +59,7 @@ impl Shared {
         let mut is_found = false;
         for table in tables {
             table.walk(&mut |_, stamp, _| {
-                is_found |= stamp.is_imported() && Some(written_at(stamp)) < start;
+                is_found |= stamp.is_imported() && Some(stamped_at(stamp)) < start;
             });
         }
         is_found

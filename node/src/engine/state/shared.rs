@@ -26,6 +26,7 @@ use crate::engine::metrics::EngineCounters;
 use crate::engine::state::groups::dispatch::Dispatch;
 use crate::engine::state::limits::Refusals;
 use crate::engine::state::limits::message_budget::MessageBudget;
+use crate::engine::state::limits::regrouping::WaitingGroups;
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
@@ -48,6 +49,7 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) refusals: Refusals,
     pub(in crate::engine) losses: Losses,
     pub(in crate::engine) messages: MessageBudget,
+    pub(in crate::engine) waiting_groups: ArcSwap<WaitingGroups>,
     /// Its one permit is held during work on a large group.
     pub(in crate::engine) large_groups: Arc<Semaphore>,
     pub(in crate::engine) owner_actions: OwnerActions,
@@ -81,6 +83,7 @@ impl Shared {
         let shared = Self {
             refusals: Refusals::new(cluster.registry()),
             messages: MessageBudget::new(options.memory.messages(), options.memory.one_message()),
+            waiting_groups: ArcSwap::default(),
             uptime: Uptime::new(clock.now()),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
             metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
@@ -230,6 +233,7 @@ impl Shared {
         self.tables.group_keys.sweep();
         self.tables.silences.retire_unlisted();
         self.evict();
+        self.release_waiting_groups();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.tables.alerts.take_expired(self.clock.now()) {
             self.tables.silences.forget(alert);

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use tocsin_cluster::{Draft, OpaqueTable, Stamp, Table, Writer, hlc_ms, kind};
-use tocsin_core::time;
+use tocsin_cluster::{Draft, OpaqueTable, Record, Stamp, Table, Writer, hlc_ms, kind};
+use tocsin_core::{time, timeline};
 use tocsin_service::clock::Clock;
 
 use super::horizons::HorizonTable;
+use crate::options::Options;
 
 /// A finished ledger still prevents duplicates for this long.
 const PAST_GROUPS_KEPT: Duration = Duration::from_secs(2 * 3600);
@@ -44,22 +45,42 @@ pub(in crate::engine) struct Evictions {
     clock: Arc<dyn Clock>,
     /// `--notify.max-delay`: a catch-up asks for the silences of that time.
     silences_kept: Duration,
+    retention: Duration,
 }
 
 impl Evictions {
-    pub(super) fn new(
-        horizons: &HorizonTable,
-        clock: &Arc<dyn Clock>,
-        silences_kept: Duration,
-    ) -> Self {
-        Self { records: Arc::clone(&horizons.0), clock: Arc::clone(clock), silences_kept }
+    pub(super) fn new(horizons: &HorizonTable, clock: &Arc<dyn Clock>, options: &Options) -> Self {
+        Self {
+            records: Arc::clone(&horizons.0),
+            clock: Arc::clone(clock),
+            silences_kept: options.notify_max_delay,
+            retention: options.data_retention,
+        }
+    }
+
+    /// When a record was last written, by its stamp and expiry.
+    ///
+    /// Stamps never go back, so after any node's clock was ahead, they lie in the future for as
+    /// long. An expiry follows the wall clock, and then gives the age instead.
+    pub(super) fn written_at(&self, what: Evictable, stamp: Stamp, expiry_ms: i64) -> Timestamp {
+        let stamped_at = stamped_at(stamp);
+        if stamped_at <= self.clock.now() {
+            return stamped_at;
+        }
+
+        let lifetime = match what {
+            Evictable::Timelines => timeline::KEPT_FOR,
+            Evictable::PastGroups | Evictable::Silences => self.retention,
+        };
+        let expires_at = Timestamp::from_millisecond(expiry_ms).unwrap_or(Timestamp::MAX);
+        stamped_at.min(time::sub(expires_at, lifetime))
     }
 
     /// The horizon as it is stored, and so the same on all nodes.
     pub(in crate::engine) fn horizon(&self, what: Evictable) -> Option<Timestamp> {
         let (stamp, _) = self.records.stamp(what.key().as_bytes())?;
 
-        Some(written_at(stamp))
+        Some(stamped_at(stamp))
     }
 
     /// Nothing from this time on is evicted, whatever the clock of another node has said.
@@ -78,9 +99,11 @@ impl Evictions {
         Some(self.horizon(what)?.min(self.kept_since(what)))
     }
 
-    /// Whether a finished record of that time is evicted.
-    pub(super) fn covers(&self, what: Evictable, at: Timestamp) -> bool {
-        self.before(what).is_some_and(|before| at < before)
+    /// Whether a finished record is evicted, by its last write.
+    pub(super) fn covers(&self, what: Evictable, record: &Record) -> bool {
+        self.before(what).is_some_and(|before| {
+            self.written_at(what, record.stamp, record.expires_at_ms) < before
+        })
     }
 
     /// The horizon is the record's stamp, so the latest horizon wins.
@@ -97,6 +120,6 @@ impl Evictions {
     }
 }
 
-pub(in crate::engine) fn written_at(stamp: Stamp) -> Timestamp {
+pub(in crate::engine) fn stamped_at(stamp: Stamp) -> Timestamp {
     Timestamp::from_millisecond(hlc_ms(stamp.hlc)).unwrap_or(Timestamp::MAX)
 }

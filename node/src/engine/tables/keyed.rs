@@ -12,7 +12,7 @@ use tocsin_cluster::{Kind, Record, Stamp};
 use tocsin_core::group::{ByKey, GroupKeys, KeySet};
 
 use super::body;
-use super::evictions::{Evictable, Evictions, written_at};
+use super::evictions::{Evictable, Evictions};
 
 /// The rows of one kind of record. Keys are bytes, as in [`tocsin_cluster::Table`]; one that is no text has no row.
 pub(super) struct KeyedRows<V> {
@@ -56,7 +56,8 @@ impl<V> KeyedRows<V> {
     pub(super) fn evicted_keys(&self, kept: &KeySet) -> impl Iterator<Item = String> + use<V> {
         let before = self.evictions.before(Evictable::PastGroups);
         let is_evicted = |row: &KeyedRow<V>| {
-            Some(written_at(row.stamp)) < before && !kept.contains(&row.group_key)
+            let at = self.evictions.written_at(Evictable::PastGroups, row.stamp, row.expires_at_ms);
+            Some(at) < before && !kept.contains(&row.group_key)
         };
 
         self.key_parts(&is_evicted).into_iter().map(|parts| parts.concat())
@@ -64,7 +65,7 @@ impl<V> KeyedRows<V> {
 
     /// See [`tocsin_cluster::Table::is_evicted`].
     pub(super) fn is_evicted(&self, record: &Record) -> bool {
-        self.evictions.covers(Evictable::PastGroups, written_at(record.stamp))
+        self.evictions.covers(Evictable::PastGroups, record)
             && str::from_utf8(&record.key).is_ok_and(|key| !self.group_keys.contains(split(key).0))
     }
 

@@ -15,7 +15,7 @@ use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_service::host;
 use tokio::sync::Notify;
 
-use super::evictions::{Evictable, Evictions, written_at};
+use super::evictions::{Evictable, Evictions};
 use super::{body, ledger_body};
 
 /// The integration that a ledger was written for.
@@ -134,7 +134,8 @@ impl LedgerTable {
         let inner = self.inner.lock();
         let past = inner.by_group.iter().filter(|(key, _)| !current.contains(key));
 
-        past.filter_map(|(key, ledgers)| Some((last_write(ledgers)?, Arc::clone(key)))).collect()
+        past.filter_map(|(key, ledgers)| Some((self.last_write(ledgers)?, Arc::clone(key))))
+            .collect()
     }
 
     /// Evicts all ledgers of a group, unless one has been written since `before`. A part of them
@@ -147,7 +148,7 @@ impl LedgerTable {
     ) {
         let ledgers = self.of_group(group_key);
 
-        if last_write(&ledgers) < Some(before) {
+        if self.last_write(&ledgers) < Some(before) {
             for stored in ledgers {
                 writer.evict(kind::LEDGER, stored.addressee.key(group_key).as_bytes());
             }
@@ -248,10 +249,14 @@ impl LedgerTable {
             self.announce(group_key);
         }
     }
-}
 
-fn last_write(ledgers: &[StoredLedger]) -> Option<Timestamp> {
-    ledgers.iter().map(|stored| written_at(stored.stamp)).max()
+    fn last_write(&self, ledgers: &[StoredLedger]) -> Option<Timestamp> {
+        let written_at = |stored: &StoredLedger| {
+            self.evictions.written_at(Evictable::PastGroups, stored.stamp, stored.expires_at_ms)
+        };
+
+        ledgers.iter().map(written_at).max()
+    }
 }
 
 impl Table for LedgerTable {
@@ -283,7 +288,7 @@ impl Table for LedgerTable {
     }
 
     fn is_evicted(&self, record: &Record) -> bool {
-        self.evictions.covers(Evictable::PastGroups, written_at(record.stamp))
+        self.evictions.covers(Evictable::PastGroups, record)
             && Addressee::parse(&record.key).is_some_and(|(_, key)| !self.group_keys.contains(key))
             && ledger_body::decode(&record.body).is_ok_and(|ledger| ledger.is_finished())
     }

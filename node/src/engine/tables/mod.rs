@@ -74,7 +74,7 @@ impl Tables {
     #[must_use]
     pub fn new(clock: &Arc<dyn Clock>, options: &Options) -> Self {
         let horizons = HorizonTable::new();
-        let evictions = Evictions::new(&horizons, clock, options.notify_max_delay);
+        let evictions = Evictions::new(&horizons, clock, options);
 
         let group_keys = Arc::default();
         let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys, &evictions));

@@ -9,10 +9,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tocsin_cluster::{Malformed, Record, Stamp, Table, Writer, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::report::{Days, Tally};
-use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
+use tocsin_core::time;
+use tocsin_core::timeline::{EndCause, Event, EventKind, KEPT_FOR, MutedBy, Timeline};
 
 use super::body;
-use super::evictions::{Evictable, Evictions, written_at};
+use super::evictions::{Evictable, Evictions};
 use super::joined::Joined;
 use super::pairs::{Iter, PairInterner};
 use super::timeline_body::{DayBody, TimelineBody, TimelineEventBody, TimelineStory};
@@ -82,8 +83,7 @@ impl TimelineRow {
 
     /// Whether half of the time has passed for which it is kept.
     fn is_old(&self, now: Timestamp) -> bool {
-        let written_ms = hlc_ms(self.stamp.hlc);
-        (self.expires_at_ms - written_ms) / 2 < now.as_millisecond() - written_ms
+        self.expires_at_ms < time::add(now, KEPT_FOR / 2).as_millisecond()
     }
 }
 
@@ -242,13 +242,18 @@ impl TimelineTable {
         }
     }
 
-    /// Visits the timelines of each alert.
-    pub(in crate::engine) fn each_alert(&self, mut visit: impl FnMut(Vec<AlertTimeline>)) {
-        let mut keys: Vec<TimelineKey> = self.lock().rows.keys().copied().collect();
-        keys.sort_unstable();
-        for same in keys.chunk_by(|one, next| one[..8] == next[..8]) {
-            visit(Vec::from_iter(same.iter().filter_map(|key| self.get(key))));
-        }
+    /// The key of each timeline for whose labels `row_of` has a result, after that result.
+    pub(in crate::engine) fn keys_by<T>(
+        &self,
+        row_of: impl Fn(&Labels) -> Option<T>,
+    ) -> Vec<(T, TimelineKey)> {
+        let keys = Vec::from_iter(self.lock().rows.keys().copied());
+        let labelled = self.copies(keys, |rows, key| {
+            let labels = rows.pairs.iter(rows.rows.get(key)?.data.parts().0).skip(1);
+            Some((row_of(&labels.collect())?, *key))
+        });
+
+        labelled.collect()
     }
 
     /// The labels of each wanted alert, and when a timeline of the alert was last written.
@@ -265,7 +270,7 @@ impl TimelineTable {
         self.copies(keys.into_iter().map(|(key, _)| key).collect(), |rows, key| {
             let row = rows.rows.get(key)?;
             let labels = rows.pairs.iter(row.data.parts().0).skip(1).collect();
-            Some((labels, Timestamp::from_millisecond(hlc_ms(row.stamp.hlc)).ok()?))
+            Some((labels, self.written_at(row)))
         })
     }
 
@@ -294,13 +299,13 @@ impl TimelineTable {
     ) -> Vec<(Timestamp, TimelineKey)> {
         let keys = {
             let rows = self.lock();
-            let old = rows.rows.iter().filter(|(_, row)| written_at(row.stamp) < before);
+            let old = rows.rows.iter().filter(|(_, row)| self.written_at(row) < before);
             Vec::from_iter(old.map(|(key, _)| *key))
         };
 
         let old = self.copies(keys, |rows, key| {
             let row = rows.rows.get(key)?;
-            Some((written_at(row.stamp), *key, row.timeline().has_ended()))
+            Some((self.written_at(row), *key, row.timeline().has_ended()))
         });
         let finished =
             old.filter(|(_, key, has_ended)| *has_ended || alert_of(key).is_some_and(&is_gone));
@@ -314,7 +319,7 @@ impl TimelineTable {
         key: &TimelineKey,
         before: Timestamp,
     ) {
-        if self.stamp(key).is_some_and(|(stamp, _)| written_at(stamp) < before) {
+        if self.lock().rows.get(key).is_some_and(|row| self.written_at(row) < before) {
             writer.evict(kind::TIMELINE, key);
         }
     }
@@ -380,6 +385,10 @@ impl TimelineTable {
             None => may_start.then(|| (seen, Timeline::default(), false)),
         };
         seen.filter_map(outdated).collect()
+    }
+
+    fn written_at(&self, row: &TimelineRow) -> Timestamp {
+        self.evictions.written_at(Evictable::Timelines, row.stamp, row.expires_at_ms)
     }
 
     fn lock(&self) -> MutexGuard<'_, TimelineRows> {
@@ -461,8 +470,7 @@ impl Table for TimelineTable {
             read(body::decode(&body.story[..])?).map(|timeline| timeline.has_ended())
         };
 
-        self.evictions.covers(Evictable::Timelines, written_at(record.stamp))
-            && has_ended().unwrap_or(false)
+        self.evictions.covers(Evictable::Timelines, record) && has_ended().unwrap_or(false)
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {

@@ -368,3 +368,18 @@ async fn a_silence_yields_only_when_its_original_end_is_older_than_the_maximum_d
     let is_stored = |id: Box<str>| node.handle.silence(&id).is_some();
     assert_eq!([active, deleted, ended].map(is_stored), [true, true, false]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn stamps_from_a_clock_that_was_ahead_stop_no_eviction() {
+    let (world, node) = small_node().await;
+    let moment = world.with_clock_ahead(hms(30 * 24, 0, 0), || node.shared.next_moment());
+    assert!(tocsin_cluster::hlc_ms(moment.0) > time::add(epoch(), hms(24, 0, 0)).as_millisecond());
+
+    fire_large(&node, "Old", 0..40, hms(0, 2, 0)).await;
+    wait(&world, &[&node], hms(0, 20, 0)).await;
+    let timelines = node.shared.tables.timelines.len();
+    wait(&world, &[&node], hms(3, 0, 0)).await;
+
+    assert!(groups(&node, "Old") < 40 && timelines < 40, "{timelines}");
+    assert_eq!(node.shared.history_limit(), None);
+}

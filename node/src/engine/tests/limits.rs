@@ -11,6 +11,7 @@ use tocsin_core::quota::QuotaUsage;
 use tocsin_core::silence::{RawMatcher, Silence, SilenceInput};
 use tocsin_core::time;
 
+use super::receiver::HANGING;
 use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::tables::silences;
 use crate::engine::{AlertQuery, ApiVersion, LimitKind};
@@ -363,4 +364,32 @@ async fn only_a_loaded_team_is_a_consumer_of_its_own() {
 
     assert_eq!(post(&node, of_team("db", 0..1)).await, "");
     assert_ne!(post(&node, of_team("other", 0..1)).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_services_fill_the_memory_for_attempts_and_delay_no_other_team() {
+    let hanging = Vec::from_iter((0..10).map(|at| format!("url: 'http://{HANGING}/{at}'")));
+    let config = format!(
+        "
+route: {{receiver: hanging, group_by: ['...'], routes: [{{matchers: [alertname=Small], receiver: hook}}]}}
+receivers:
+  - {{name: hanging, webhook_configs: [{}]}}
+  - {{name: hook, webhook_configs: [url: URL/a]}}
+",
+        hanging.join(", ")
+    );
+    let world = World::new().await;
+    world.configure(&config);
+    let options = Options { memory: "102MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+    assert_eq!(post(&node, runaway(0..100, 0)).await, "");
+    world.run(&[&node], hms(0, 1, 0)).await;
+    let attempts = node.count(r#"alertmanager_notifications_total{integration="webhook"}"#);
+    assert!(matches!(attempts, Some(300..400)), "{attempts:?}");
+
+    let small = Vec::from_iter((0..20).map(|at| format!("Small/{at}")));
+    node.fire(&Vec::from_iter(small.iter().map(String::as_str))).await;
+    world.run(&[&node], hms(0, 0, 30)).await;
+    assert_eq!(world.heard().iter().filter(|line| line.starts_with("90 /a")).count(), 20);
 }

@@ -26,6 +26,7 @@ mod pagers;
 mod pipeline;
 mod random;
 mod receiver;
+mod regrouping;
 mod retries;
 mod senders;
 mod services;

@@ -263,6 +263,16 @@ impl World {
         }
     }
 
+    /// Does some work while the wall clock is ahead, and then sets the clock right again.
+    pub(super) fn with_clock_ahead<T>(&self, by: Duration, work: impl FnOnce() -> T) -> T {
+        let nanoseconds = i64::try_from(by.as_nanos()).unwrap();
+
+        self.clock.now_ns.fetch_add(nanoseconds, Ordering::SeqCst);
+        let result = work();
+        self.clock.now_ns.fetch_sub(nanoseconds, Ordering::SeqCst);
+        result
+    }
+
     /// As [`World::run`], for what the engine does once a second.
     pub(super) async fn run_by_seconds(&self, nodes: &[&TestNode], seconds: u32) {
         for _ in 0..seconds {

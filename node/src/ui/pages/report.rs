@@ -1,16 +1,17 @@
 //! `/report`: the noisiest alerts of the last week.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use askama::Template;
 use http::Response;
+use tocsin_core::label::Labels;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::report::ReportRow;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest};
+use crate::engine::Ranking;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::link;
 use crate::ui::parts::params::AlertsParams;
@@ -27,8 +28,8 @@ struct ReportPage<'a> {
     by: String,
     receiver: &'a str,
     receivers: Vec<String>,
-    /// Each with the link to its history.
-    rows: Vec<(&'a ReportRow, String)>,
+    /// Each after the link to its history.
+    rows: Vec<(String, ReportRow)>,
     more: usize,
     csv: String,
 }
@@ -39,11 +40,11 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     params.matchers.extend(params.words.drain(..).map(|word| Matcher::equal("alertname", word)));
 
     let receiver = request.query.last("receiver");
-    let report =
-        app.engine.report(request.query.last("by"), receiver, |labels| params.passes(labels));
-    let by = report.by().join(", ");
-    let mut all = report.rows();
-    all.sort_by_cached_key(|row| Reverse(row.messages()));
+    let passes = |labels: &Labels| params.passes(labels);
+    let mut ranked =
+        app.engine.report(request.query.last("by"), receiver, Ranking::Messages, passes);
+    let by = ranked.report().by().join(", ");
+    let shown = Vec::from_iter((0..ROWS_MAX).filter_map(|rank| ranked.take(rank)));
 
     let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
     let csv = [("format", "csv"), ("by", &by)]
@@ -65,8 +66,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             filter: params.filter(),
             mistake: params.mistake(),
             csv: format!("api/v2/history/report{}", link::query(csv)),
-            rows: all.iter().take(ROWS_MAX).map(|row| (*row, history(row))).collect(),
-            more: all.len().saturating_sub(ROWS_MAX),
+            rows: shown.into_iter().map(|row| (history(&row), row)).collect(),
+            more: ranked.count().saturating_sub(ROWS_MAX),
             by: by.clone(),
             receiver,
             receivers: receivers.iter().map(|one| one.name.to_string()).collect(),

@@ -203,8 +203,8 @@ fn affected_counts(app: &App, rows: &[&Submission]) -> Vec<usize> {
     }
 
     let mut counts = vec![0; rows.len()];
-    app.engine.each_alert(&app.engine.find_alerts(&AlertQuery::default()), |view| {
-        let matching = index.all_matching(&view.alert);
+    app.engine.each_stored(&app.engine.find_alerts(&AlertQuery::default()), |alert| {
+        let matching = index.all_matching(&alert);
         for row in BTreeSet::from_iter(matching.map(|silence| row_of[&*silence.id])) {
             counts[row] += 1;
         }
@@ -364,7 +364,7 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
 
     let parts = submission.parts();
     let (affected, count) =
-        affected(app, request, |view| parts.iter().any(|part| part.matches(&view.alert)));
+        affected(app, request, |alert| parts.iter().any(|part| part.matches(alert)));
 
     let all_muted = app.engine.timelines().silenced_by(&submission.ids());
     let first = all_muted.iter().take(AFFECTED_MAX).filter_map(|key| app.engine.timeline(key));
@@ -400,17 +400,17 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
 fn affected(
     app: &App,
     request: &HttpRequest<'_>,
-    wanted: impl Fn(&crate::engine::AlertView<'_>) -> bool,
+    wanted: impl Fn(&crate::engine::AlertRef<'_>) -> bool,
 ) -> (Vec<AlertRow>, usize) {
-    let (mut rows, mut count) = (Vec::new(), 0);
-    let found = app.engine.find_alerts(&AlertQuery::default());
-    app.engine.each_alert(&found, |view| {
-        if wanted(view) {
-            count += 1;
-            if rows.len() < AFFECTED_MAX {
-                rows.push(labels::row(&app.engine, view, "", request));
-            }
-        }
+    let mut found = Vec::new();
+    app.engine.each_stored(&app.engine.find_alerts(&AlertQuery::default()), |alert| {
+        found.extend(wanted(&alert).then(|| alert.fingerprint()));
+    });
+
+    let count = found.len();
+    let mut rows = Vec::new();
+    app.engine.each_alert(&found[..count.min(AFFECTED_MAX)], |view| {
+        rows.push(labels::row(&app.engine, view, "", request));
     });
     rows.sort_by(|a, b| a.name.cmp(&b.name).then_with(|| a.chips.cmp(&b.chips)));
     labels::tell_apart(&mut rows);

@@ -419,13 +419,15 @@ impl Coverage {
 
 /// Visits the firing alerts that silences with these matchers would cover; returns the number of
 /// all that fire.
-fn each_covered(app: &App, silences: &[Matchers], mut visit: impl FnMut(&AlertView<'_>)) -> usize {
+fn each_covered(app: &App, silences: &[Matchers], visit: impl FnMut(&AlertView<'_>)) -> usize {
     let firing = app.engine.find_alerts(&AlertQuery::default());
-    app.engine.each_alert(&firing, |view| {
-        if silences.iter().any(|matchers| matchers.matches(&view.alert)) {
-            visit(view);
-        }
+    let mut covered = Vec::new();
+    app.engine.each_stored(&firing, |alert| {
+        let is_covered = silences.iter().any(|matchers| matchers.matches(&alert));
+        covered.extend(is_covered.then(|| alert.fingerprint()));
     });
+
+    app.engine.each_alert(&covered, visit);
     firing.len()
 }
 

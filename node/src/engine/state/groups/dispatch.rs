@@ -24,6 +24,7 @@ use crate::engine::active::ActiveConfig;
 use crate::engine::state::event_data;
 use crate::engine::state::groups::fair_queue::FairQueue;
 use crate::engine::state::ledgers;
+use crate::engine::state::limits::regrouping::WaitingGroups;
 use crate::engine::tables::Tables;
 use crate::engine::tables::alerts::{AlertRef, AlertTable, Placement};
 use crate::events::Recorder;
@@ -75,6 +76,7 @@ pub(in crate::engine) struct GroupingContext<'a> {
     pub(in crate::engine) coverage: IngestCoverage,
     pub(in crate::engine) recorder: &'a Recorder,
     pub(in crate::engine) memory: MemoryBudget,
+    pub(in crate::engine) waiting: Arc<WaitingGroups>,
 }
 
 impl Dispatch {
@@ -376,6 +378,12 @@ fn insert(
     let mut new_groups = 0;
     let mut bytes = size.stored_bytes();
     for route in routes.matching(alert) {
+        let waits =
+            |one: &Arc<Route>| known.waiting.has((route, one), alert, &known.tables.group_keys);
+        if routes.get(route).is_some_and(waits) {
+            continue;
+        }
+
         let inserted = groups.insert(route, alert, member);
         new_groups += u16::from(!matches!(inserted, Inserted::Held(_)));
 

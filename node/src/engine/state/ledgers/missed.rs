@@ -74,6 +74,7 @@ impl Shared {
         let active = self.active.load_full();
         let downtime = Downtime { shared: self, active: &active, since, now: self.clock.now() };
 
+        let waiting = self.waiting_groups.load_full();
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         self.tables.alerts.scan(|alert| {
             if !downtime.may_have_missed(&alert.times()) {
@@ -81,8 +82,10 @@ impl Shared {
             }
             for index in active.routes().matching(&alert) {
                 let Some(route) = active.routes().get(index) else { continue };
-                let key = route.group_key_of(&alert);
-                groups.entry((index, key)).or_default().push(alert.fingerprint());
+                if !waiting.has((index, route), &alert, &self.tables.group_keys) {
+                    let key = route.group_key_of(&alert);
+                    groups.entry((index, key)).or_default().push(alert.fingerprint());
+                }
             }
         });
         if groups.is_empty() {

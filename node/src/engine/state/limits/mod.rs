@@ -2,6 +2,7 @@
 
 mod eviction;
 pub(super) mod message_budget;
+pub(in crate::engine) mod regrouping;
 
 use std::fmt;
 use std::sync::Arc;
@@ -53,6 +54,8 @@ impl LimitKind {
 pub struct LimitStatus {
     pub(crate) kind: LimitKind,
     pub(crate) usage: QuotaUsage,
+    /// The route whose groups wait for room; see [`regrouping::WaitingGroups`].
+    waiting_route: Option<String>,
 }
 
 impl LimitStatus {
@@ -71,6 +74,12 @@ impl LimitStatus {
 
     /// Sentences that say who is responsible and what to do.
     pub(crate) fn advice(&self) -> String {
+        if let Some(route) = &self.waiting_route {
+            return format!(
+                "Groups of the route {route} wait for room, and notify nobody. Group that route by \
+                 fewer labels, or raise the limit."
+            );
+        }
         if self.is_held_by_past_groups() {
             let percent = (self.usage.withheld * 100).div_ceil(self.usage.max);
             return format!(
@@ -147,7 +156,7 @@ impl Refusals {
 
 impl Shared {
     pub(in crate::engine) fn limit(&self, kind: LimitKind) -> LimitStatus {
-        let usage = match kind {
+        let mut usage = match kind {
             LimitKind::Alerts => self.tables.alerts.with_quotas(|quotas| quotas.count.usage()),
             LimitKind::Memory => {
                 let mut usage = self.tables.alerts.with_quotas(|quotas| quotas.bytes.usage());
@@ -157,7 +166,11 @@ impl Shared {
             }
             LimitKind::Heartbeats => self.refusals.heartbeats.lock().clone(),
         };
-        LimitStatus { kind, usage }
+
+        let waiting_route =
+            self.waiting_groups.load().route.clone().filter(|_| kind == LimitKind::Memory);
+        usage.is_full |= waiting_route.is_some();
+        LimitStatus { kind, usage, waiting_route }
     }
 
     /// The limits that are in effect.

@@ -1,0 +1,216 @@
+//! What the stored alerts would be charged under other routes. They were admitted under the routes
+//! of their time, so a new file can multiply their memory.
+
+use std::cmp::Reverse;
+
+use hashbrown::HashMap;
+use tocsin_core::consumer::{AlertConsumer, Membership};
+use tocsin_core::group::GroupKeys;
+use tocsin_core::quota::Consumer as _;
+use tocsin_core::route::{Route, RouteIndex};
+use tracing::{error, info};
+
+use crate::engine::active::ActiveConfig;
+use crate::engine::state::Shared;
+use crate::engine::tables::alerts::AlertRef;
+
+/// The part of a consumer's groups that [`WaitingGroups`] lets through is counted in these steps.
+const STEPS: u64 = 64;
+
+/// The charge of all stored alerts.
+#[derive(Default)]
+struct Charge {
+    total: usize,
+    /// What the groups add, by route and consumer.
+    parts: HashMap<(RouteIndex, u64), usize>,
+}
+
+/// Why a configuration does not fit the stored alerts.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the stored alerts would need {} MiB of memory instead of {} MiB, and --memory.limit allows \
+     them {} MiB; most of that is for the route {route} to receiver {receiver}. Group that route by \
+     fewer labels, raise the limit, or reload when fewer alerts fire",
+    .new_bytes >> 20, .old_bytes >> 20, .max_bytes >> 20
+)]
+pub struct Overcharge {
+    new_bytes: usize,
+    old_bytes: usize,
+    max_bytes: usize,
+    route: String,
+    receiver: String,
+}
+
+/// The groups that are not made until there is room, because a start cannot refuse its file.
+///
+/// The choice follows from the alerts alone. Nodes that chose differently would each get the
+/// ledgers of the others' groups too.
+#[derive(Debug, Default, PartialEq)]
+pub(in crate::engine) struct WaitingGroups {
+    /// By route and consumer: how many of [`STEPS`] groups are made.
+    made: HashMap<(RouteIndex, u64), u64>,
+    /// The route on which most waits.
+    pub(in crate::engine) route: Option<String>,
+}
+
+impl WaitingGroups {
+    /// Whether the alert's group on a route waits. A group that exists or has ledgers never does.
+    pub(in crate::engine) fn has(
+        &self,
+        (index, route): (RouteIndex, &Route),
+        alert: &AlertRef<'_>,
+        keys: &GroupKeys,
+    ) -> bool {
+        if self.made.is_empty() {
+            return false;
+        }
+
+        let made = self.made.get(&(index, AlertConsumer::of(alert).id()));
+        made.is_some_and(|made| route.group_fingerprint(alert).0 % STEPS >= *made)
+            && !keys.contains(&route.group_key_of(alert))
+    }
+}
+
+impl Charge {
+    /// By the key and receiver of each route, which mean the same in another configuration.
+    fn by_route<'a>(&self, active: &'a ActiveConfig) -> HashMap<(&'a str, &'a str), usize> {
+        let mut sums = HashMap::new();
+        for ((index, _), bytes) in &self.parts {
+            if let Some(route) = active.routes().get(*index) {
+                *sums.entry((&*route.key, &*route.receiver)).or_default() += bytes;
+            }
+        }
+        sums
+    }
+}
+
+impl Shared {
+    /// Refuses a configuration that raises the charge beyond the alerts' share. A tenth of the
+    /// share on top lets a full node take an ordinary change.
+    pub(in crate::engine) fn check_charge(&self, new: &ActiveConfig) -> Result<(), Overcharge> {
+        let max_bytes = self.options.memory.alerts();
+        let tolerance = max_bytes / 10;
+        let after = self.charge_under(new);
+        if after.total <= max_bytes + tolerance {
+            return Ok(());
+        }
+
+        let old = self.active.load_full();
+        let before = self.charge_under(&old);
+        if after.total <= before.total + tolerance {
+            return Ok(());
+        }
+
+        let old_routes = before.by_route(&old);
+        let growth = after.by_route(new).into_iter().map(|(route, bytes)| {
+            (bytes.saturating_sub(old_routes.get(&route).copied().unwrap_or(0)), route)
+        });
+        let (_, (route, receiver)) = growth.max().unwrap_or_default();
+
+        Err(Overcharge {
+            new_bytes: after.total,
+            old_bytes: before.total,
+            max_bytes,
+            route: format!("{route:.200}"),
+            receiver: receiver.to_owned(),
+        })
+    }
+
+    /// Decides which groups wait under the configuration in effect. Returns the former decision.
+    pub(in crate::engine) fn plan_waiting_groups(&self) -> std::sync::Arc<WaitingGroups> {
+        let active = self.active.load_full();
+        let Charge { total, parts } = self.charge_under(&active);
+        let large_bytes = self.options.memory.alerts() / 100;
+
+        let mut large = Vec::from_iter(parts.into_iter().filter(|(_, bytes)| *bytes > large_bytes));
+        large.sort_unstable_by_key(|(part, bytes)| (Reverse(*bytes), *part));
+
+        let mut waiting = WaitingGroups::default();
+        let mut excess = total.saturating_sub(self.options.memory.alerts_at_most());
+        for ((index, consumer), bytes) in large {
+            if excess == 0 {
+                break;
+            }
+
+            // Some groups are always made, so that the outage reaches a person.
+            let saved = excess.min(bytes);
+            let made = ((bytes - saved) as u64 * STEPS / bytes as u64).max(1);
+            excess -= saved;
+
+            let name = || active.routes().get(index).map(|route| format!("{:.200}", route.key));
+            waiting.made.insert((index, consumer), made);
+            waiting.route = waiting.route.or_else(name);
+        }
+
+        match (self.waiting_groups.load().route.is_some(), &waiting.route) {
+            (false, Some(route)) => error!(
+                route,
+                "the stored alerts do not fit into --memory.limit with these routes, so groups of \
+                 the largest consumer wait; group this route by fewer labels, or raise the limit"
+            ),
+            (true, None) => info!("no alert group waits for memory any more"),
+            _ => {}
+        }
+        self.waiting_groups.swap(waiting.into())
+    }
+
+    /// Lets waiting groups be made as far as there is room now.
+    pub(in crate::engine) fn release_waiting_groups(&self) {
+        if self.waiting_groups.load().made.is_empty() {
+            return;
+        }
+
+        let before = self.plan_waiting_groups();
+        let after = self.waiting_groups.load_full();
+        if before == after {
+            return;
+        }
+
+        let active = self.active.load_full();
+        let now = self.clock.now();
+        let keys = &self.tables.group_keys;
+        let mut released = Vec::new();
+        self.tables.alerts.scan(|alert| {
+            let is_released = |index| {
+                let Some(route) = active.routes().get(index) else { return false };
+                before.has((index, route), &alert, keys) && !after.has((index, route), &alert, keys)
+            };
+
+            let routes = || active.routes().matching(&alert).into_iter();
+            if !alert.times().is_past_end(now) && routes().any(is_released) {
+                released.push(alert.fingerprint());
+            }
+        });
+        released.into_iter().for_each(|alert| self.tables.alerts.rejoin(alert));
+    }
+
+    /// Counts as the groups do when the alerts join them.
+    fn charge_under(&self, active: &ActiveConfig) -> Charge {
+        let now = self.clock.now();
+        let message_max_bytes = self.options.memory.one_message();
+        let mut sizes = HashMap::<_, u32>::new();
+        let mut charge = Charge::default();
+
+        self.tables.alerts.scan(|alert| {
+            let size = alert.size();
+            charge.total += size.stored_bytes();
+            if alert.has_left_its_groups(now) {
+                return;
+            }
+
+            let consumer = AlertConsumer::of(&alert).id();
+            for index in active.routes().matching(&alert) {
+                let Some(route) = active.routes().get(index) else { continue };
+                let members = sizes.entry((index, route.group_fingerprint(&alert))).or_default();
+                *members += 1;
+
+                let integrations = active.integration_count(index);
+                let membership = Membership { members: *members as usize, integrations };
+                let bytes = size.member_bytes(membership, message_max_bytes);
+                charge.total += bytes;
+                *charge.parts.entry((index, consumer)).or_default() += bytes;
+            }
+        });
+        charge
+    }
+}

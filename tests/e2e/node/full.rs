@@ -1,0 +1,255 @@
+//! A node of 128 MiB whose shares are all full still serves every route in little memory.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tocsin_testkit::{Reply, Server};
+
+use crate::harness::node::Node;
+use crate::harness::{eventually, from_now, http};
+
+const PATIENCE: Duration = Duration::from_secs(180);
+const CONTAINER_MIB: usize = 128;
+/// What one request may add to the node's memory.
+const REQUEST_MAX_MIB: usize = 24;
+
+/// The source of the route tables, so that a new route needs no change here.
+const TABLES: [&str; 2] =
+    [include_str!("../../../node/src/api/mod.rs"), include_str!("../../../node/src/ui/mod.rs")];
+
+/// Every route gets each of these queries, and ignores the parameters that it does not know.
+const QUERIES: [&str; 7] = [
+    "",
+    "by=alertname,pod,namespace,image&limit=1000000&period=7d&silenced=true&inhibited=true",
+    "by=pod&format=csv&period=7d",
+    "filter=pod%3D~%22.%2B%22&receiver=.*&silenced=true&inhibited=true&preview=1",
+    "customGrouping=true&group=pod&silenced=true&inhibited=true&age=any",
+    "view=notifications&state=all",
+    "format=json&state=all",
+];
+
+/// A method, and the parts of a path. A part that is a variable has no text.
+type Route = (&'static str, Vec<Option<&'static str>>);
+
+fn routes() -> Vec<Route> {
+    let mut routes = Vec::new();
+    for table in TABLES {
+        let (_, table) = table.split_once("routes! {").expect("a table of routes");
+        let (table, _) = table.split_once("\n}").expect("its end");
+
+        for entry in table.split("\": [").skip(1) {
+            let (path, handlers) = entry.split_once("] =>").expect("a path");
+            let parts = path.split(", ").filter(|part| !part.is_empty() && !part.contains('@'));
+            let parts = Vec::from_iter(parts.map(|part| part.strip_circumfix('"', '"')));
+
+            let methods = ["GET", "POST", "DELETE"].into_iter();
+            let served = methods.filter(|method| handlers.contains(method));
+            routes.extend(served.map(|method| (method, parts.clone())));
+        }
+    }
+    routes
+}
+
+struct FullNode {
+    node: Node,
+    /// What the variables of paths stand for: an alert, a silence and a message.
+    names: Vec<String>,
+    healthy: Server,
+    _silent: TcpListener,
+}
+
+impl FullNode {
+    fn start() -> Self {
+        let healthy = Server::start([Reply::text(200, "")]);
+        let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let mut node = Node::solo(&[("alertmanager.yml", &config(&healthy, &silent))]);
+        node.command.args(["--memory.limit=102MiB", "--storage.sync=off", "--log.level=error"]);
+        node.command.args(["--dispatch.maintenance-interval=1s", "--notify.style=readable"]);
+        node.command.arg("--web.external-url=http://alerts.example");
+        node.start();
+        node.wait_ready();
+
+        let mut full = Self { node, names: Vec::new(), healthy, _silent: silent };
+        full.add_past_groups();
+        full.post(0..1_500, "Hanging", 3600);
+        full.fill_alerts();
+        full.fill_silences();
+        full
+    }
+
+    fn post(&self, numbers: std::ops::Range<usize>, name: &str, ends_in_seconds: i64) -> bool {
+        let alert = |number: &usize| {
+            let labels = json!({
+                "alertname": name,
+                "namespace": format!("team-{}", number % 40),
+                "pod": format!("cart-7c9f6d5b8-{number:08}"),
+                "severity": if number.is_multiple_of(100) { "critical" } else { "warning" },
+            });
+            let ends_at = from_now(ends_in_seconds);
+            json!({"labels": labels, "annotations": {"summary": "Not ready"}, "endsAt": ends_at})
+        };
+
+        Vec::from_iter(numbers).chunks(500).all(|batch| {
+            self.node.post("/api/v2/alerts", &batch.iter().map(alert).collect()).status == 200
+        })
+    }
+
+    fn add_past_groups(&self) {
+        const GROUPS: usize = 4_000;
+
+        for (ends_in_seconds, messages) in [(3600, GROUPS), (-1, 2 * GROUPS)] {
+            assert!(self.post(0..GROUPS, "Past", ends_in_seconds));
+            eventually("the groups are notified", PATIENCE, || {
+                (self.healthy.count() >= messages).then_some(())
+            });
+        }
+    }
+
+    fn fill_alerts(&mut self) {
+        assert!(!self.post(0..200_000, "Storm", 3600), "the alerts' share is full");
+        eventually("the history is full", PATIENCE, || {
+            self.node.get("/api/v2/status/health").contains("history_full").then_some(())
+        });
+
+        let alerts = self.node.json("/api/v2/alerts?filter=pod%3Dcart-7c9f6d5b8-00003000");
+        self.names.extend(alerts[0]["fingerprint"].as_str().map(str::to_owned));
+
+        let link = eventually("the storm is notified", PATIENCE, || {
+            let messages = self.healthy.seen_since(8_000).into_iter().map(|one| one.json());
+            messages.map(|message| message.to_string()).find(|text| text.contains("/ack/"))
+        });
+        let (_, message) = link.split_once("/ack/").expect("a link");
+        self.names.push(message.chars().take_while(|one| !"\"|>".contains(*one)).collect());
+    }
+
+    fn fill_silences(&mut self) {
+        let silence = |value: String, is_regex| {
+            let silence = json!({
+                "matchers": [{"name": "pod", "value": value, "isRegex": is_regex}],
+                "startsAt": from_now(0),
+                "endsAt": from_now(3600),
+                "createdBy": "ann",
+                "comment": "maintenance",
+            });
+            self.node.post("/api/v2/silences", &silence)
+        };
+
+        let half = silence("cart-.*[0-4]".to_owned(), true).json();
+        let regexes = (0..).map(|number| silence(format!(r"(db|web)-{number}-\d+\..*"), true));
+        assert!(regexes.take_while(|response| response.status == 200).count() > 500);
+
+        let request = json!({"filter": ["alertname=Storm"], "createdBy": "ann"});
+        let response = self.node.post("/api/v2/acknowledgements", &request);
+        assert!(response.body.contains("no memory is left for silences"), "{}", response.body);
+        self.names.extend(half["silenceID"].as_str().map(str::to_owned));
+    }
+
+    /// The node's memory in MiB before some work, and its peak during the work. The program's code
+    /// does not count, because the kernel can drop its pages.
+    fn measure(&self, work: impl FnOnce()) -> [usize; 2] {
+        let pid = self.node.process.as_ref().expect("runs").pid();
+        let kib = |key| {
+            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("runs");
+            let rest = status.lines().find_map(|line| line.strip_prefix(key)).expect("listed");
+            rest.trim().trim_end_matches(" kB").parse::<usize>().expect("a number")
+        };
+
+        std::fs::write(format!("/proc/{pid}/clear_refs"), "5").expect("the peak is reset");
+        let before = kib("RssAnon:");
+        work();
+        [before >> 10, (kib("VmHWM:") - kib("RssFile:")) >> 10]
+    }
+
+    fn paths(&self, parts: &[Option<&str>]) -> Vec<String> {
+        let path = |name: &String| {
+            format!("/{}", Vec::from_iter(parts.iter().map(|part| part.unwrap_or(name))).join("/"))
+        };
+
+        let mut paths = Vec::from_iter(self.names.iter().map(path));
+        paths.dedup();
+        paths
+    }
+}
+
+fn config(healthy: &Server, silent: &TcpListener) -> String {
+    let address = silent.local_addr().expect("an address");
+    let hook = |number| json!({"url": format!("http://{address}/{number}")});
+    let route = |name: &str, receiver, group_by| {
+        let matcher = format!("alertname={name}");
+        json!({"matchers": [matcher], "receiver": receiver, "group_by": [group_by]})
+    };
+
+    let config = json!({
+        "route": {
+            "receiver": "chat",
+            "group_by": ["namespace"],
+            "group_wait": "0s",
+            "group_interval": "20s",
+            "routes": [route("Past", "pager", "pod"), route("Hanging", "hanging", "pod")],
+        },
+        "inhibit_rules": [{
+            "source_matchers": ["severity=critical"],
+            "target_matchers": ["severity=warning", "alertname=Storm"],
+            "equal": ["alertname", "namespace"],
+        }],
+        "receivers": [
+            {"name": "chat", "slack_configs": [{"api_url": healthy.url("/"), "channel": "ops"}]},
+            {"name": "pager", "webhook_configs": [{"url": healthy.url("/")}]},
+            {"name": "hanging", "webhook_configs": Value::from_iter((0..6).map(hook))},
+        ],
+    });
+    config.to_string()
+}
+
+/// The widest bodies that the forms and the API take without a change of state.
+fn bodies(method: &str, path: &str) -> Vec<(&'static str, String)> {
+    const FORM: &str = "application/x-www-form-urlencoded";
+
+    if method != "POST" {
+        vec![("", String::new())]
+    } else if path.starts_with("/api/") {
+        let body = json!({"filter": ["pod=~\".+\""], "createdBy": "bob", "takeOver": true});
+        vec![("application/json", body.to_string())]
+    } else {
+        let forms = ["take=all", "takeover=owner-ann", "withdraw=owner-ann&shown=0@owner-ann"];
+        forms.map(|form| (FORM, form.to_owned())).into()
+    }
+}
+
+#[test]
+fn no_request_takes_much_memory_of_a_full_node_level_2() {
+    let full = FullNode::start();
+    let mut routes = routes();
+    assert!(routes.len() > 60, "the tables are read: {routes:?}");
+
+    // An event stream never ends. Requests that remove something come last.
+    routes.retain(|(_, parts)| *parts != [Some("events")]);
+    routes
+        .sort_by_key(|(method, _)| ["GET", "POST", "DELETE"].iter().position(|one| one == method));
+
+    let mut excesses = Vec::new();
+    for (method, parts) in routes {
+        let queries = if method == "GET" { &QUERIES[..] } else { &QUERIES[3..4] };
+        let paths = full.paths(&parts);
+
+        for target in
+            paths.iter().flat_map(|at| queries.iter().map(move |one| format!("{at}?{one}")))
+        {
+            for (kind, body) in bodies(method, &target) {
+                let headers = [("Content-Type", kind)];
+                let headers = if kind.is_empty() { &[][..] } else { &headers };
+                let [before, peak] = full.measure(|| {
+                    http::request(full.node.port, method, &target, headers, &body).expect(&target);
+                });
+
+                let line = format!("{method} {target} {body}: from {before} to {peak} MiB");
+                println!("{line}");
+                if peak > CONTAINER_MIB.min(before + REQUEST_MAX_MIB) {
+                    excesses.push(line);
+                }
+            }
+        }
+    }
+    assert!(excesses.is_empty(), "{}", excesses.join("\n"));
+}
