@@ -18,6 +18,7 @@ Packager: @MAINTAINER@
 Group: Applications/System
 Requires: /bin/kill
 Suggests: ansible-core
+Suggests: logrotate
 Requires(pre): /usr/sbin/useradd
 Requires(pre): /usr/sbin/groupadd
 
