@@ -105,8 +105,8 @@ impl Running {
 
         // Peers also report the handshakes of an earlier attempt.
         if self.same_secret && members.len() <= 1 && is_untrusted(node).await {
-            return Err("a peer has another cluster secret; after a rotation, copy the nodes' \
-                        cluster.secret into the site, and run `tocsin site` again"
+            return Err("a peer has another cluster secret; after a rotation, pass a running \
+                        node's /etc/tocsin/cluster.secret as --cluster-secret-file"
                 .into());
         }
         Ok(())

@@ -41,13 +41,12 @@ def refuse_unknown_settings(service: Service, files: Dict[str, str], flags: Sequ
     if applied in service.revisions or not unit.is_in_use(service.role):
         return
 
-    differing = [
-        f"{CONFIG}/{name}"
-        for name, change in sorted(files.items())
-        if change == "change"
-        and name not in CERTIFICATE_FILES
-        and settings(read(CONFIG / name)) != settings(service.files.get(name))
-    ]
+    def replaces_settings(name: str) -> bool:
+        is_edit = files[name] == "change" and name not in CERTIFICATE_FILES
+        return is_edit and settings(read(CONFIG / name)) != settings(service.files.get(name))
+
+    # An older copy would also bring back old certificates and deleted files.
+    differing = [f"{CONFIG}/{name}" for name in sorted(files) if applied or replaces_settings(name)]
     differing += [line.partition(" ")[2] for line in flags]
     if not differing:
         return
