@@ -1,12 +1,14 @@
 //! Files that would fail a notification or a restart.
 
 use std::process::Stdio;
+use std::time::Duration;
 
 use tocsin_testkit::{Reply, Server};
 
 use super::site::{SECRET, Site, has, is_healthy, shows, url};
-use crate::harness::http;
+use crate::harness::node::Node;
 use crate::harness::strace::Strace;
+use crate::harness::{eventually, http};
 
 const RELOAD_FAILED: &str = "alertmanager_config_last_reload_successful 0";
 const KEY: &str = "4b1d0c7e55aa9f02";
@@ -137,6 +139,31 @@ fn a_data_disk_that_is_nearly_full_is_reported() {
     let _strace = Strace::attach(site.nodes[0].process().pid(), &arguments);
 
     site.finds(site.nodes[0].port, "disk_nearly_full", "19 MiB are free");
+}
+
+#[test]
+fn an_emptied_web_yml_stops_the_next_start_of_a_node_that_had_logins() {
+    let hash = tocsin_service::web::hash("password").expect("a hash");
+    let users = format!("basic_auth_users: {{ann: '{hash}'}}");
+    let readers = "grants: [{roles: [viewer], anonymous: true}, {roles: [admin], users: [ann]}]";
+    let limit = Duration::from_secs(60);
+
+    for flags in [&[][..], &["--web.access-file=access.yml"]] {
+        let config = "{route: {receiver: ops}, receivers: [name: ops]}";
+        let files = [("alertmanager.yml", config), ("web.yml", &users), ("access.yml", readers)];
+        let mut node = Node::solo(&files);
+        node.command.arg("--web.config.file=web.yml").args(flags);
+        node.start();
+
+        let mark = node.directory.path().join("data/tocsin/had-web-logins");
+        eventually("the node remembers its logins", limit, || mark.exists().then_some(()));
+        node.stop();
+
+        node.write("web.yml", "");
+        node.start();
+        node.wait_line("`basic_auth_users: {}`");
+        assert!(!node.process().wait_end(limit).success());
+    }
 }
 
 #[test]

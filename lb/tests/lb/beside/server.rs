@@ -110,11 +110,11 @@ fn failing_servers_are_met_as_by_haproxy() {
             stage.note_counts();
         })
         .servers(3)
-        .better("failed: 4", "failed: 0", "a GET without an answer is asked elsewhere")
+        .better("failed: 4", "failed: 1", "a GET without an answer is asked at one other server")
         .better(
             "requests at the servers: 2 2 2",
-            "requests at the servers: 3 3 6",
-            "a GET without an answer is asked elsewhere",
+            "requests at the servers: 3 3 5",
+            "a GET without an answer is asked at one other server",
         ),
         scenario("an alert at a server that closes without a byte", |stage| {
             if stage.fault {

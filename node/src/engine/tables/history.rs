@@ -426,11 +426,21 @@ mod tests {
 
     /// An attempt by the second webhook of `ops`, for a group of that name.
     fn attempt(histories: &HistoryTable, group: &str, second: i64, outcome: Outcome) {
+        attempt_by("a", histories, group, second, outcome);
+    }
+
+    fn attempt_by(
+        node: &str,
+        histories: &HistoryTable,
+        group: &str,
+        second: i64,
+        outcome: Outcome,
+    ) {
         let group_key = format!("{{}}:{{alertname=\"{group}\"}}");
         let key = EntryKey::new(&group_key, "ops", "webhook", 1);
         let attempt = Attempt {
             at: Timestamp::from_second(second).unwrap(),
-            node: "a".into(),
+            node: node.into(),
             reason: Reason::First,
             outcome,
             text: "refused".into(),
@@ -448,6 +458,21 @@ mod tests {
             body: encode(&StoredHistory { history, failing_endpoint: None }, Vec::new()),
         };
         histories.put(&record, true).unwrap();
+    }
+
+    #[test]
+    fn only_a_repeated_refusal_singles_out_a_node() {
+        let histories = super::super::Tables::default().history;
+        let is_refused = || histories.latest.lock()[":ops/webhook/1"].refusal_of("a").is_some();
+
+        for (group, second, is_certain) in [("Down", 10, false), ("Slow", 20, true)] {
+            attempt_by("a", &histories, group, second, Outcome::Failed);
+            attempt_by("b", &histories, group, second + 1, Outcome::Sent);
+            assert_eq!(is_refused(), is_certain, "{group}");
+        }
+
+        attempt_by("a", &histories, "Down", 30, Outcome::Sent);
+        assert!(!is_refused());
     }
 
     #[test]

@@ -375,11 +375,13 @@ async fn stamps_from_a_clock_that_was_ahead_stop_no_eviction() {
     let moment = world.with_clock_ahead(hms(30 * 24, 0, 0), || node.shared.next_moment());
     assert!(tocsin_cluster::hlc_ms(moment.0) > time::add(epoch(), hms(24, 0, 0)).as_millisecond());
 
-    fire_large(&node, "Old", 0..40, hms(0, 2, 0)).await;
-    wait(&world, &[&node], hms(0, 20, 0)).await;
-    let timelines = node.shared.tables.timelines.len();
+    for first in (0..105).step_by(15) {
+        fire_large(&node, "Old", first..first + 15, hms(0, 2, 0)).await;
+        wait(&world, &[&node], hms(0, 20, 0)).await;
+    }
     wait(&world, &[&node], hms(3, 0, 0)).await;
 
-    assert!(groups(&node, "Old") < 40 && timelines < 40, "{timelines}");
+    let timelines = node.shared.tables.timelines.len();
+    assert!(groups(&node, "Old") < 90 && timelines < 90, "{timelines}");
     assert_eq!(node.shared.history_limit(), None);
 }
