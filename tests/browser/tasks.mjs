@@ -96,7 +96,7 @@ const tasks = {
     await me.fill('#labels', 'alertname=DiskFull severity=critical team=db');
     await me.click('text=Test');
     await page.locator('#answer').waitFor();
-    assert.equal(await page.locator('#answer').innerText(), 'Goes to pager, then db-oncall.');
+    assert.equal(await page.locator('#answer').innerText(), 'Goes to pager and db-oncall.');
     assert.equal(await page.locator('.route.hit').count(), 2);
     return 3;
   },

@@ -284,6 +284,11 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
         }
     }
 
+    // Without a message, what a gap leaves of the first episodes says nothing about any of them.
+    if all.len() > 1 && all[0].is_incomplete && all[0].messages.is_empty() {
+        all.remove(0);
+    }
+
     // After a gap, the first end may be that of a later episode.
     if let Some(first) = all.first_mut().filter(|first| first.is_incomplete && first.end.is_some())
         && let Some(known) =
@@ -386,13 +391,22 @@ mod tests {
     }
 
     #[test]
-    fn dropped_events_make_no_long_outage() {
+    fn dropped_events_invent_no_outage() {
         let events =
             [(0, EventKind::Fired), (500, RESOLVED), (510, EventKind::Fired), (512, RESOLVED)];
         let found = outages(&[&events], 9);
 
         let facts = Vec::from_iter(found.iter().map(|one| (one.starts_at, one.is_incomplete)));
-        assert_eq!(facts, [(at(510), false), (at(500), true)]);
+        assert_eq!(facts, [(at(510), false)]);
+    }
+
+    #[test]
+    fn dropped_events_make_no_long_outage() {
+        let notified = EventKind::Notified(Notification::delivered("slack"));
+        let found = outages(&[&[(0, EventKind::Fired), (499, notified), (500, RESOLVED)]], 9);
+
+        let facts = Vec::from_iter(found.iter().map(|one| (one.starts_at, one.is_incomplete)));
+        assert_eq!(facts, [(at(499), true)]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ const TEXT_MAX_BYTES: usize = 2048;
 pub struct AckRequest {
     /// The new owner.
     pub by: String,
-    /// The comment; if empty, an existing acknowledgement keeps its own.
+    /// The comment; if empty, the same owner keeps the earlier comment.
     pub reason: String,
     /// When the acknowledgements expire.
     pub ends_at: Timestamp,
@@ -85,10 +85,12 @@ impl AckRequest {
         let new = SilenceInput::acknowledgement(alert, &self.by, &self.reason, self.ends_at);
         let Some(current) = current else { return new };
 
+        // A comment would otherwise appear as the words of the new owner.
+        let keeps_comment = self.reason.is_empty() && *current.created_by == self.by;
         SilenceInput {
             created_by: new.created_by,
             ends_at: new.ends_at,
-            comment: if self.reason.is_empty() { current.comment.clone() } else { new.comment },
+            comment: if keeps_comment { current.comment.clone() } else { new.comment },
             ..SilenceInput::from(current)
         }
     }

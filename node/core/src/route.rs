@@ -354,6 +354,18 @@ impl Routes {
         reachable
     }
 
+    /// The receivers to which only escalation routes lead.
+    #[must_use]
+    pub fn escalation_receivers(&self) -> BTreeSet<Box<str>> {
+        let escalating = self.routes.iter().filter(|route| route.is_escalation());
+        let mut names = BTreeSet::from_iter(escalating.map(|route| route.receiver.clone()));
+
+        for route in self.routes.iter().filter(|route| !route.is_escalation()) {
+            names.remove(&route.receiver);
+        }
+        names
+    }
+
     /// The routes of [`Routes::matching`].
     pub fn routes_of<'a>(
         &'a self,

@@ -17,7 +17,7 @@ use super::list::{array, slow_array, slowly_streamed};
 use super::outages::Format;
 use super::shapes::{self, pairs};
 use crate::app::{App, Query};
-use crate::engine::{AlertTimeline, LoggedMessage, Ranking, TimelineCandidate};
+use crate::engine::{AlertTimeline, LoggedMessage, RankedReport, Ranking, TimelineCandidate};
 
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
@@ -66,21 +66,30 @@ pub(super) fn log(app: &App) -> Response<Body> {
 pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let limit = limit(query)?;
-    let is_csv = Format::read(query)? == Some(Format::Csv);
+    let format = Format::read(query)?.unwrap_or(Format::Json);
     let passes = |labels: &Labels| wanted.iter().all(|one| one.filters(labels));
-    let mut ranked = app.engine.report(query.last("by"), "", Ranking::Notifications, passes);
-    let mut ranks = 0..ranked.count().min(limit);
+    let ranked = app.engine.report(query.last("by"), "", Ranking::Notifications, passes);
 
-    if !is_csv {
-        return Ok(slow_array(ranks, move |out, rank| {
+    Ok(export_report(ranked, format, limit))
+}
+
+/// Streams the first `limit` rows of a report.
+pub(crate) fn export_report(
+    mut ranked: RankedReport,
+    format: Format,
+    limit: usize,
+) -> Response<Body> {
+    let mut ranks = 0..ranked.count().min(limit);
+    if format == Format::Json {
+        return slow_array(ranks, move |out, rank| {
             if let Some(row) = ranked.take(rank) {
                 push_value(out, &report_row(&row));
             }
-        }));
+        });
     }
 
     let mut header = Some(ranked.report().csv_header());
-    let mut answer = slowly_streamed("", "", move |out| {
+    let mut answer = slowly_streamed(format.mark(), "", move |out| {
         push(out, &header.take().unwrap_or_default());
 
         let Some(rank) = ranks.next() else { return false };
@@ -89,7 +98,7 @@ pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
     });
     let csv = HeaderValue::from_static("text/csv; charset=utf-8");
     answer.headers_mut().insert(header::CONTENT_TYPE, csv);
-    Ok(answer)
+    answer
 }
 
 fn limit(query: &Query<'_>) -> Result<usize, ApiError> {

@@ -32,6 +32,7 @@ mod wire;
 pub(crate) use alerts::{LimitReached, alerts_json};
 pub(crate) use error::{ApiError, plain_response, unauthorized};
 pub use export::exported_silences;
+pub(crate) use history::export_report;
 pub use original::for_all_versions;
 pub(crate) use outside::{alerts_of, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};

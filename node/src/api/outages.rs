@@ -34,6 +34,8 @@ const COLUMNS: &str = "start,end,end_cause,severity,name,summary,receiver,group,
 pub(crate) enum Format {
     Json,
     Csv,
+    /// The web UI's CSV, which begins with a byte order mark. Excel reads UTF-8 only then.
+    Spreadsheet,
 }
 
 impl Format {
@@ -45,6 +47,16 @@ impl Format {
             "csv" => Ok(Some(Self::Csv)),
             other => Err(ApiError::bad(format!("format must be json or csv, not {other:?}"))),
         }
+    }
+
+    /// The format for a download from a page.
+    pub(crate) fn for_people(self) -> Self {
+        if self == Self::Csv { Self::Spreadsheet } else { self }
+    }
+
+    /// What a file of this format begins with.
+    pub(crate) fn mark(self) -> &'static str {
+        if self == Self::Spreadsheet { "\u{feff}" } else { "" }
     }
 }
 
@@ -105,8 +117,9 @@ pub(crate) async fn export(
         Some((engine.describe_outage(&outage)?, alerts_of(engine.clone(), outage)))
     });
 
-    if format == Format::Csv {
-        let mut response = pieces(COLUMNS, "", described.map(csv_row));
+    if format != Format::Json {
+        let lines = once(COLUMNS.into()).chain(described.map(csv_row));
+        let mut response = pieces(format.mark(), "", lines);
         let csv = HeaderValue::from_static("text/csv; charset=utf-8");
         response.headers_mut().insert(header::CONTENT_TYPE, csv);
         return Ok(response);

@@ -159,7 +159,7 @@ fn is_about_receiver(delivery: &Delivery) -> bool {
 }
 
 /// The state alone, such as `queued since …`.
-pub(super) fn condition(engine: &Handle, delivery: &Delivery) -> Phrase {
+pub(crate) fn condition(engine: &Handle, delivery: &Delivery) -> Phrase {
     match &delivery.state {
         DeliveryState::Failing(failure) => Phrase::new("is failing (since ")
             .moment(failure.since)

@@ -11,7 +11,8 @@ pub(crate) use parts::frame::{forbidden, not_found};
 use crate::api::ApiError;
 use pages::{
     acknowledge, acknowledgements, alert, alerts, config, form, groups, heartbeats, history,
-    import, inhibitions, login, message, report, routes, settings, silences, status,
+    import, inhibitions, login, message, report, routes, settings, silence_actions, silences,
+    status,
 };
 use parts::{assets, sse};
 
@@ -34,7 +35,7 @@ crate::api::routes! { |app, request, body|
     }
     "/ui/silences": ["silences"] => {
         GET: Viewer => Ok(silences::page(app, request)),
-        POST: Responder => Ok(silences::bulk(app, request, body).await),
+        POST: Responder => Ok(silence_actions::bulk(app, request, body).await),
     }
     "/ui/acknowledgements": ["acknowledgements"] => {
         GET: Viewer => Ok(acknowledgements::page(app, request)),
@@ -50,7 +51,7 @@ crate::api::routes! { |app, request, body|
     }
     "/ui/silences/{id}": ["silences", id] => {
         GET: Viewer => Ok(silences::one(app, request, id)),
-        POST: Responder => Ok(silences::act(app, request, id, body).await),
+        POST: Responder => Ok(silence_actions::one(app, request, id, body).await),
     }
     "/ui/silences/{id}/edit": ["silences", id, "edit"] => {
         GET: Viewer => Ok(form::page(app, request, Some(id)).await),

@@ -128,7 +128,7 @@ async fn every_page_that_names_an_alert_names_its_cluster() {
     for (request, start, end) in [
         (get("/alerts"), r#"<div class="what">"#, "<details"),
         (get("/alerts"), r#"<div class="named">"#, "</div>"),
-        (get("/history"), r#"<tr><th scope="row">"#, "</th>"),
+        (get("/history"), r#"<th scope="row">"#, "</th>"),
         (form(one.to_owned()), r#"name="scope" value="own""#, "</label>"),
         (form(format!("{one}&alert={other}")), r#"name="scope" value="own""#, "</label>"),
         (form(one.to_owned()), r#"name="scope" value="pod""#, "</label>"),
@@ -156,7 +156,7 @@ async fn one_alert_of_production_shows_among_many_of_staging() {
     let history = get("/history").until(node.address, |page| page.body.contains(">61</td>")).await;
 
     let headings = texts(&list, r#"<div class="named">"#, &["</div>"]);
-    let rows = texts(&history.body, r#"<tr><th scope="row">"#, &["</th>"]);
+    let rows = texts(&history.body, r#"<th scope="row">"#, &["</th>"]);
     let heading = Vec::from_iter(headings[0].split_whitespace());
     assert!(heading.ends_with(&["test", "prod:", "warning"]), "{heading:?}");
     assert!(rows.concat().contains("cluster=prod, test"), "{rows:?}");
@@ -210,7 +210,7 @@ async fn a_row_names_the_failing_thing_that_no_text_quotes() {
     let history = get("/history").until(node.address, has_both).await.body;
     let list = listing(&node, "/alerts", 2).await;
 
-    let rows = texts(&history, r#"<tr><th scope="row">"#, &["</th>"]).concat();
+    let rows = texts(&history, r#"<th scope="row">"#, &["</th>"]).concat();
     let collapsed = texts(&list, r#"<span class="place">"#, &["</summary>"]).concat();
     for shown in [rows, collapsed] {
         assert!(shown.contains("mountpoint=/data") && shown.contains("name=spooler"), "{shown}");

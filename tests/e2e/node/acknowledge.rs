@@ -99,7 +99,8 @@ fn a_bot_acknowledges_takes_over_and_withdraws() {
     let second =
         acknowledge(&node, &json!({"owner": "ann", "createdBy": "eve", "takeOver": true})).json();
     assert_eq!(rows(&second, "result"), ["a taken over"]);
-    for field in ["silenceID", "startsAt", "comment"] {
+    assert_eq!(rows(&second, "comment"), ["a "], "ann's words are not eve's");
+    for field in ["silenceID", "startsAt"] {
         assert_eq!(rows(&second, field), rows(&first, field));
     }
     assert_eq!(rows(&get(&node, &format!("{PATH}?owner=eve")), "createdBy"), ["a eve"]);

@@ -12,17 +12,17 @@ use crate::harness::tocsin::Topology;
 use crate::harness::{eventually, from_now, http};
 
 const SOON: Duration = Duration::from_secs(60);
-const DAY: i64 = 24 * 3600;
+pub(super) const DAY: i64 = 24 * 3600;
 const CONFIG: &str = "
 route: {receiver: team, group_by: [cluster], group_wait: 0s, group_interval: 1h}
 receivers: [{name: team}]
 ";
 
-fn start() -> Node {
+pub(super) fn start() -> Node {
     start_with(CONFIG, &[], "/-/ready")
 }
 
-fn submit(port: u16, path: &str, fields: &[(&str, &str)]) -> http::Answer {
+pub(super) fn submit(port: u16, path: &str, fields: &[(&str, &str)]) -> http::Answer {
     let headers = [("Content-Type", "application/x-www-form-urlencoded")];
     let body = Serializer::new(String::new()).extend_pairs(fields).finish();
 
@@ -30,19 +30,19 @@ fn submit(port: u16, path: &str, fields: &[(&str, &str)]) -> http::Answer {
 }
 
 /// The value of the page's first field or button with that name.
-fn value_of(page: &str, name: &str) -> String {
+pub(super) fn value_of(page: &str, name: &str) -> String {
     let (_, rest) = page.split_once(&format!("name=\"{name}\"")).expect(name);
     rest.split('"').nth(1).expect("a value").to_owned()
 }
 
-fn unexpired(node: &Node) -> Vec<Value> {
+pub(super) fn unexpired(node: &Node) -> Vec<Value> {
     let mut all: Vec<Value> =
         serde_json::from_value(node.json("/api/v2/silences")).expect("a list");
     all.retain(|silence| silence["status"]["state"] != "expired");
     all
 }
 
-fn fire(node: &Node, alerts: &[Value]) {
+pub(super) fn fire(node: &Node, alerts: &[Value]) {
     let alerts = Value::from_iter(alerts.iter().map(|labels| json!({"labels": labels})));
     assert_eq!(node.post("/api/v2/alerts", &alerts).status, 200);
 }
@@ -127,34 +127,8 @@ fn a_repeated_form_does_not_undo_what_came_after() {
     assert!(unexpired(&node).is_empty());
 
     take("second", "1h");
-    assert!(submit(node.port, "/alerts", &withdraw).body.contains("acknowledgement of ann?"));
     take("third", "8h");
     assert!(unexpired(&node)[0]["endsAt"].as_str() > Some(&from_now(7 * 3600)));
-}
-
-#[test]
-fn an_import_neither_shortens_nor_doubles_muting() {
-    let node = start();
-    let [early, late, end, extended] = [1, 4, 5, 6].map(|days| from_now(days * DAY));
-    for stored in [entry("a", &late, &end), entry("b", &early, &extended)] {
-        assert_eq!(node.post("/api/v2/silences", &stored).status, 200);
-    }
-
-    let entries = Value::from_iter(["a", "b", "c", "c"].map(|rack| entry(rack, &early, &end)));
-    for token in ["first", "second"] {
-        let fields = [("token", token), ("json", &*entries.to_string()), ("do", "save")];
-        submit(node.port, "/silences/import", &fields);
-    }
-
-    let days = |start: &str, end: &str| format!("{} {}", &start[..10], &end[..10]);
-    let mut stored = Vec::from_iter(unexpired(&node).iter().map(|one| {
-        let text = |name: &str| one[name].as_str().expect("a time");
-        (one["matchers"][0]["value"].to_string(), days(text("startsAt"), text("endsAt")))
-    }));
-    stored.sort();
-
-    let expected = [days(&early, &end), days(&early, &extended), days(&early, &end)];
-    assert_eq!(Vec::from_iter(stored.into_iter().map(|(_, days)| days)), expected);
 }
 
 #[test]

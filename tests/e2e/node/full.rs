@@ -212,7 +212,7 @@ fn bodies(method: &str, path: &str) -> Vec<(&'static str, String)> {
         let body = json!({"filter": ["pod=~\".+\""], "createdBy": "bob", "takeOver": true});
         vec![("application/json", body.to_string())]
     } else {
-        let forms = ["take=all", "takeover=owner-ann", "withdraw=owner-ann&shown=0@owner-ann"];
+        let forms = ["take=all", "takeover=owner-ann", "withdraw=owner-ann&confirmed=yes"];
         forms.map(|form| (FORM, form.to_owned())).into()
     }
 }

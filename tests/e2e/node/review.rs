@@ -54,7 +54,7 @@ receivers:
     for part in [",'=disk3,", "Z backup (fallback of pager) by webhook,", "Z ann,"] {
         assert!(csv.contains(part), "{part}: {csv}");
     }
-    assert_eq!(node.amtool("alert history instance=db3 --csv").1, csv);
+    assert_eq!(node.amtool("alert history instance=db3 --csv").1, csv.replace('\u{feff}', ""));
 }
 
 #[test]

@@ -183,6 +183,12 @@ fn double_clicks_and_second_people_undo_nothing() {
 }
 
 #[test]
+fn no_action_from_a_stale_page_undoes_a_second_persons_change() {
+    let node = start(&[], "/-/ready");
+    browse("stale", &json!({"base": address(node.port)}));
+}
+
+#[test]
 fn a_page_behind_the_balancer_outlives_a_frozen_node() {
     let sink = Sink::start();
     let mut topology = Topology::start(&CONFIG.replace("SINK", &sink.url()), &[], "1s");
@@ -367,7 +373,7 @@ fn refused_silences_of_an_import_are_numbered_as_in_the_text() {
     let body = format!("do=save&json={text}");
     let answer = http::request(node.port, "POST", "/silences/import", &form, &body);
     let page = answer.expect("the node answers").body;
-    for expected in ["1 were imported", "Silence 1: ", "Silence 3: "] {
+    for expected in ["1 was imported", "Silence 1: ", "Silence 3: "] {
         assert!(page.contains(expected), "{expected}: {page}");
     }
 }

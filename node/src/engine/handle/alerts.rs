@@ -12,6 +12,7 @@ use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::rights::Role;
+use tocsin_core::route::RouteIndex;
 use tocsin_go::regex::{Regex, quote_meta};
 
 use super::Handle;
@@ -162,7 +163,12 @@ impl Handle {
         })
     }
 
-    /// The same for one alert.
+    /// The deliveries of an alert that would begin to fire now, by route.
+    pub(crate) fn predict(&self, labels: &Labels) -> Vec<(RouteIndex, Vec<Delivery>)> {
+        DeliveryReader::new(&self.shared).predict(labels)
+    }
+
+    /// As [`Handle::deliveries`], for one alert.
     pub(crate) fn deliveries_of(&self, alert: Fingerprint) -> Vec<Delivery> {
         self.deliveries(vec![alert]).flatten().collect()
     }

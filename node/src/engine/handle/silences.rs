@@ -33,6 +33,11 @@ impl Handle {
         self.shared.metrics.silence_query(find, |_| true).pop()
     }
 
+    /// As [`Handle::silence`], including a silence that no list shows any more.
+    pub(crate) fn any_silence(&self, id: &str) -> Option<Arc<Silence>> {
+        self.shared.tables.silences.stored(id)
+    }
+
     /// Creates a silence or edits one, within the actor's scope.
     /// # Errors
     /// [`SilenceError`].
@@ -118,6 +123,11 @@ impl Handle {
     pub fn acknowledgements(&self) -> HashMap<Box<str>, Arc<Silence>> {
         let found = self.find_silences(Silence::is_acknowledgement).into_iter();
         found.map(|silence| (silence.id.clone(), silence)).collect()
+    }
+
+    /// The acknowledgements of one alert; ended ones too.
+    pub(crate) fn acknowledgements_of(&self, alert: Fingerprint) -> Vec<Arc<Silence>> {
+        self.shared.tables.silences.acknowledgements(alert)
     }
 
     /// The alerts with an active acknowledgement, resolved ones included, by fingerprint.

@@ -1,9 +1,11 @@
 //! Describes an outage for the web UI, the API and amtool.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use tocsin_core::history::{self, History};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::outages::Outage;
 use tocsin_core::time;
@@ -56,6 +58,9 @@ pub struct OutageView {
     /// Its last alert has arrived only as a resolution.
     #[serde(default)]
     pub arrived_after_end: bool,
+    /// Why nobody was notified, unless `mutes` says so.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
 }
 
 /// The first message of an outage to one integration.
@@ -95,6 +100,9 @@ impl OutageView {
             (false, false) => format!("{own}; {fallback}"),
             (true, false) => format!("only {fallback}"),
             (true, true) if self.incomplete => format!("no longer known ({receiver})"),
+            (true, true) if !self.reason.is_empty() => {
+                format!("nobody ({receiver}): {}", self.reason)
+            }
             (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
             (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
         };
@@ -152,7 +160,9 @@ impl Shared {
     pub(in crate::engine) fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
         let alert: Fingerprint = outage.lead.1;
         let stored = self.tables.timelines.get(&timeline_key(alert, outage.group))?;
-        let AlertTimeline { labels, group_labels, receiver, timeline, .. } = stored;
+        let AlertTimeline { labels, group_labels, receiver, timeline, group_key } = stored;
+        let is_explained = !outage.messages.is_empty() || outage.is_incomplete;
+        let reason = (!is_explained).then(|| self.why_nobody(outage, &group_key, &receiver));
 
         let notified = |is_fallback: bool| {
             let all = outage.notified().filter(|one| one.fallback.is_some() == is_fallback);
@@ -202,6 +212,55 @@ impl Shared {
             mutes: outage.mutes.iter().map(ToString::to_string).collect(),
             incomplete: outage.is_incomplete,
             arrived_after_end: outage.end.is_some_and(|(_, cause)| cause == EndCause::Missed),
+            reason: reason.flatten().unwrap_or_default(),
         })
     }
+
+    /// Why an outage has no message; `None` if a mute or its late arrival says why.
+    fn why_nobody(&self, outage: &Outage, group_key: &str, receiver: &str) -> Option<String> {
+        let active = self.active.load_full();
+        let now = self.clock.now();
+        let until = outage.end.map_or(now, |(at, _)| at);
+        let integrations = active.own_integrations(receiver);
+
+        let histories =
+            integrations.iter().map(|one| self.tables.history.get(&one.entry_key(group_key)));
+        if let Some(why) =
+            histories.flatten().find_map(|one| failure(&one, outage.starts_at, until))
+        {
+            return Some(format!("the delivery failed: {why}"));
+        }
+        if !outage.mutes.is_empty() || outage.end.is_some_and(|(_, end)| end == EndCause::Missed) {
+            return None;
+        }
+
+        // Failures are kept for a day, so only a very short outage is certain after that.
+        let routes = active.routes();
+        let route = routes.of_group(group_key, receiver).first().and_then(|at| routes.get(*at));
+        let has_attempts = time::since(now, outage.starts_at) < history::EXPIRY;
+        let was_early = route.is_some_and(|route| {
+            let next_flush = if has_attempts { route.group_interval } else { Duration::ZERO };
+            until <= time::add(outage.starts_at, route.group_wait.max(next_flush))
+        });
+
+        let reason = match (was_early, outage.end) {
+            _ if route.is_some() && integrations.is_empty() => "the receiver has no integrations",
+            _ if !outage.owners.is_empty() => "acknowledged first",
+            (true, None) => "not due yet",
+            (true, Some(_)) => "over before a notification was due",
+            (false, _) => "the reason is not known",
+        };
+        Some(reason.to_owned())
+    }
+}
+
+/// The error of an attempt that has failed within this time, or of a run of failures that spans it.
+fn failure(history: &History, from: Timestamp, to: Timestamp) -> Option<Box<str>> {
+    let began_in_time = history.failing_since().is_some_and(|since| since <= to);
+    let failed = history.iter().filter(|attempt| attempt.outcome != history::Outcome::Sent);
+
+    failed
+        .filter(|one| from <= one.at && (one.at <= to || began_in_time))
+        .last()
+        .map(|one| one.text.clone())
 }

@@ -50,10 +50,7 @@ impl Shared {
     ) -> FoundOutages {
         let active = self.active.load_full();
         let routes = Vec::from_iter(active.routes().iter().map(|(_, route)| route));
-        let only_escalates = |receiver: &str| {
-            let mut own = routes.iter().filter(|route| *route.receiver == *receiver).peekable();
-            own.peek().is_some() && own.all(|route| route.is_escalation())
-        };
+        let escalating = active.routes().escalation_receivers();
 
         // A receiver that a reload has removed may have had integrations.
         let discards = |receiver: &str| {
@@ -74,12 +71,14 @@ impl Shared {
         let repeating = if group.is_none() { self.notified_groups(period) } else { HashSet::new() };
 
         let mut roles = BTreeMap::new();
+        let mut has_dropped = false;
         let mut outages = Outages::default();
         let mut found = FoundOutages { expired: self.expired(period), ..FoundOutages::default() };
         self.tables.timelines.each_sketch(group, wanted, |mut sketch| {
-            let (is_escalation, is_discarded) = *roles
-                .entry(sketch.receiver.clone())
-                .or_insert_with_key(|receiver| (only_escalates(receiver), discards(receiver)));
+            let (is_escalation, is_discarded) =
+                *roles.entry(sketch.receiver.clone()).or_insert_with_key(|receiver| {
+                    (escalating.contains(&**receiver), discards(receiver))
+                });
             if is_escalation {
                 // An escalation that never came is no outage of its own.
                 if sketch.timeline.notifications().next().is_none() {
@@ -93,6 +92,7 @@ impl Shared {
             let TimelineSketch { group, alert, name, rank, timeline, receiver, .. } = sketch;
             outages.add(&Member { group, alert, name: &name, rank, timeline: &timeline });
             found.receivers.insert(group, receiver);
+            has_dropped |= dropped_within(&timeline, period).is_some();
 
             let is_repeated = repeating.contains(&group) && is_in_repeats(&timeline, period);
             if !heartbeats.borrow().contains(&alert)
@@ -106,7 +106,7 @@ impl Shared {
         });
 
         found.outages = outages.within(period);
-        found.gaps = self.gaps(&found);
+        found.gaps = self.gaps(&found, has_dropped);
         found
     }
 
@@ -157,7 +157,7 @@ impl Shared {
             .then(|| Period { from: period.from, to: oldest.min(period.to) })
     }
 
-    fn gaps(&self, found: &FoundOutages) -> Vec<String> {
+    fn gaps(&self, found: &FoundOutages, has_dropped: bool) -> Vec<String> {
         let kept_for = self.history_period();
         let mut gaps = Vec::new();
 
@@ -170,7 +170,7 @@ impl Shared {
                 time::span(kept_for)
             ));
         }
-        if found.outages.iter().any(|outage| outage.is_incomplete) {
+        if has_dropped || found.outages.iter().any(|outage| outage.is_incomplete) {
             gaps.push(format!(
                 "Earlier outages of alerts that change often are missing, because each alert keeps its last {}.",
                 timeline::EPISODES_KEPT

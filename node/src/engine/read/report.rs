@@ -1,6 +1,7 @@
 //! The noisiest alerts. Rows are ranked by their counters, and built when they are read.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ pub enum Ranking {
 pub struct RankedReport {
     shared: Arc<Shared>,
     report: Report,
+    escalation_receivers: BTreeSet<Box<str>>,
     /// By row, and then by alert.
     timelines: Vec<TimelineKey>,
     rows: Vec<RankedRow>,
@@ -50,7 +52,8 @@ impl RankedReport {
 
         let lengths = Vec::from_iter(keyed.chunk_by(|one, next| one.0 == next.0).map(<[_]>::len));
         let timelines = keyed.into_iter().map(|(_, timeline)| timeline).collect();
-        let mut ranked = Self { shared, report, timelines, rows: Vec::new() };
+        let escalation_receivers = shared.active.load().routes().escalation_receivers();
+        let mut ranked = Self { shared, report, escalation_receivers, timelines, rows: Vec::new() };
 
         let mut end = 0;
         for length in lengths {
@@ -88,12 +91,18 @@ impl RankedReport {
         row.kept.take().map(|row| *row).or_else(|| self.build(timelines))
     }
 
+    fn is_unused_escalation(&self, stored: &AlertTimeline) -> bool {
+        self.escalation_receivers.contains(&stored.receiver)
+            && stored.timeline.notifications().next().is_none()
+    }
+
     fn build(&self, timelines: Range<usize>) -> Option<ReportRow> {
         let Self { shared, report, .. } = self;
         let mut row = report.row();
 
         for keys in self.timelines[timelines].chunk_by(|one, next| one[..8] == next[..8]) {
             let stored = keys.iter().filter_map(|key| shared.tables.timelines.get(key));
+            let stored = stored.filter(|one| !self.is_unused_escalation(one));
             let timelines = Vec::from_iter(stored.map(|one| shared.current_timeline(one)));
             let Some(AlertTimeline { labels, .. }) = timelines.first() else { continue };
 

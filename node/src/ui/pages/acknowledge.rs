@@ -2,7 +2,7 @@
 //!
 //! A button's name is its [`AckAction`]. Its value selects alerts: fingerprints between commas,
 //! `selected` for the ticked rows, `owner-NAME`, that of [`Undo`], or a word that its page knows,
-//! such as `all`. The fields `shown`, as `VERSION@VALUE`, name the acknowledgements of the page.
+//! such as `all`. The fields `shown` have the acknowledgements that the page has shown.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -22,7 +22,8 @@ use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
-use super::withdraw;
+use super::{stale, withdraw};
+use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
@@ -35,6 +36,7 @@ use crate::ui::parts::outages::OutageList;
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::params::{Age, AlertsParams};
 use crate::ui::parts::place::mixed_environments;
+use crate::ui::parts::shown::{ShownVersions, Version};
 use crate::ui::parts::survey::{Survey, TextCounts};
 
 /// Alerts that the page lists.
@@ -112,8 +114,7 @@ pub(super) struct AckButton {
     pub(super) value: String,
     /// When the button's page was rendered; later alerts are not covered.
     pub(super) seen: Timestamp,
-    /// See [`labels::ShownAck::version`].
-    pub(super) version: Option<i64>,
+    pub(super) shown: ShownVersions,
 }
 
 /// Lists alerts, and asks for name, duration and comment.
@@ -149,6 +150,13 @@ pub(super) struct AcknowledgePage<'a> {
     owners: String,
     lengths: Vec<LengthChoice>,
     upcoming: Vec<DueReceiver>,
+    /// Of the acknowledgements that the page shows, including those that have ended.
+    version: Version,
+    /// Why the button has not acted.
+    notice: String,
+    /// What the visitor has typed.
+    typed_name: String,
+    typed_comment: String,
 }
 
 impl<'a> AcknowledgePage<'a> {
@@ -196,6 +204,10 @@ impl<'a> AcknowledgePage<'a> {
             owners: Vec::from_iter(owners.into_iter().take(OWNERS_MAX)).join(", "),
             lengths: lengths(app),
             upcoming: upcoming(app.engine.upcoming(alerts), request.now),
+            version: stale::version(app, alerts),
+            notice: String::new(),
+            typed_name: String::new(),
+            typed_comment: String::new(),
             button,
         }
     }
@@ -252,9 +264,12 @@ impl<'a> AcknowledgePage<'a> {
         self.button.action == AckAction::TakeOver
     }
 
-    /// Keeps a duration that was chosen beside the button.
-    fn preselect(&mut self, duration: &str) {
-        let Ok(duration) = parse_duration(duration) else { return };
+    /// Keeps what was typed or chosen beside the button.
+    fn keep_input(&mut self, form: &Query<'_>) {
+        form.last("creator").trim().clone_into(&mut self.typed_name);
+        form.last("comment").trim().clone_into(&mut self.typed_comment);
+
+        let Ok(duration) = parse_duration(form.last("duration")) else { return };
         for choice in &mut self.lengths {
             choice.is_default = choice.seconds == duration.as_secs();
         }
@@ -360,39 +375,58 @@ pub(super) async fn act(
     let f = Frame::new(app, request, "alerts", "");
     let mut back = format!("{}{to}", f.root);
 
-    let button = AckButton::read(&form, to, request.now);
+    let mut button = AckButton::read(&form, to, request.now);
     let action = button.action;
-    let alerts = select(&button).unwrap_or_else(|| button.alerts(app));
-    let (mut alerts, out_of_scope) = affected(app, request, action, alerts);
+    let chosen = select(&button).unwrap_or_else(|| button.alerts(app));
+    let chosen = stale::as_listed(app, &button, chosen);
+    let (mut alerts, out_of_scope) = affected(app, request, action, chosen.clone());
     if alerts.is_empty() && out_of_scope > 0 {
         return forbidden(app, request, Role::Responder);
     }
 
     let name = known_name(request).unwrap_or(form.last("creator").trim());
+    let actor = request.actor.calling_itself(name);
     let ack = read_request(&form, name, action, request.now);
     if action == AckAction::Acknowledge {
         alerts.extend(button.value.parse().ok().filter(|alert| is_extended(app, *alert, &ack)));
     }
 
-    let result = if alerts.is_empty() {
+    let acknowledged = acknowledged(app, &alerts);
+    let verdict = stale::judge(app, (&button, &ack), &chosen, (&alerts, &acknowledged));
+    let is_unasked = name.is_empty() || needs_confirmation(&form, action);
+
+    let result = if verdict == stale::Verdict::Repeated {
         Ok(())
     } else if action == AckAction::Withdraw {
-        let ending = acknowledged(app, &alerts);
-        if let Some(question) = withdraw::question(app, request, (&form, &button), name, &ending) {
-            return question;
+        let state = (verdict, stale::version(app, &chosen));
+        if let Some(page) =
+            withdraw::page(app, request, (&form, &button), name, &acknowledged, state)
+        {
+            return page;
         }
 
-        app.engine
-            .withdraw(&request.actor.calling_itself(name), &ending)
-            .await
-            .map(drop)
-            .map_err(|error| failure(&error))
-    } else if name.is_empty() || needs_confirmation(&form, action) {
-        let mut page = AcknowledgePage::new(app, request, f, button, &alerts);
-        page.preselect(form.last("duration"));
+        app.engine.withdraw(&actor, &acknowledged).await.map(drop).map_err(|error| failure(&error))
+    } else if verdict != stale::Verdict::AsShown || is_unasked {
+        // Whoever has lost the race for an alert is offered to take it over.
+        let has_lost = alerts.is_empty() && action == AckAction::Acknowledge;
+        if has_lost && chosen.len() == 1 && !stale::is_owner(app, &chosen, name) {
+            button.action = AckAction::TakeOver;
+            button.value = chosen[0].to_string();
+        }
+
+        // The question is about the alerts that it lists, whatever their owner does meanwhile.
+        if button.value.starts_with(OWNER) {
+            button.value = Vec::from_iter(chosen.iter().map(ToString::to_string)).join(",");
+        }
+
+        let listed = if has_lost { &chosen } else { &alerts };
+        let mut page = AcknowledgePage::new(app, request, f, button, listed);
+        page.keep_input(&form);
+        page.version = stale::version(app, &chosen);
+        page.notice = verdict.into_notice();
         return answer(request, &page);
     } else {
-        let stored = store(app, request, alerts, &ack).await;
+        let stored = store(app, (&actor, request.now), alerts, &ack).await;
         if button.is_all() {
             add_parameter(&mut back, "undo", &Undo::value(name, request.now, app.engine.now()));
         }
@@ -424,17 +458,23 @@ impl AckButton {
             SELECTED => Vec::from_iter(form.all("alert")),
             value => vec![value],
         };
-        let shown = form.all("shown").filter_map(|field| field.split_once('@'));
-        let chosen = HashSet::<_>::from_iter(values.iter().copied());
-        let shown = shown.filter(|(_, value)| chosen.contains(value));
 
         Self {
             to,
             action,
             value: values.join(","),
             seen: form.last("seen").parse().unwrap_or(now),
-            version: shown.filter_map(|(version, _)| version.parse().ok()).max(),
+            shown: ShownVersions::read(form),
         }
+    }
+
+    pub(super) fn is_undo(&self) -> bool {
+        self.value.starts_with(MADE)
+    }
+
+    /// Whether the value names its alerts, rather than a set that may have changed.
+    pub(super) fn names_alerts(&self) -> bool {
+        self.value.split(',').all(|text| text.parse::<Fingerprint>().is_ok())
     }
 
     /// Whether it is *Acknowledge all* of the alerts page.
@@ -444,7 +484,7 @@ impl AckButton {
 
     /// The alerts of a value that means the same on every page.
     fn alerts(&self, app: &App) -> Vec<Fingerprint> {
-        if self.value.starts_with(MADE) {
+        if self.is_undo() {
             return Undo::alerts(&self.value, &app.engine.acknowledged()).unwrap_or_default();
         }
 
@@ -491,17 +531,14 @@ fn read_request(form: &Query<'_>, name: &str, action: AckAction, now: Timestamp)
 
 async fn store(
     app: &App,
-    request: &HttpRequest<'_>,
+    (actor, now): (&Actor, Timestamp),
     alerts: Vec<Fingerprint>,
     ack: &AckRequest,
 ) -> Result<(), (StatusCode, String)> {
-    ack.check(request.now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
+    ack.check(now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
 
-    let results = app
-        .engine
-        .acknowledge(request.actor, alerts, ack)
-        .await
-        .map_err(|error| failure(&error))?;
+    let results =
+        app.engine.acknowledge(actor, alerts, ack).await.map_err(|error| failure(&error))?;
     results.refusal().map_or(Ok(()), |(text, cause)| Err((status_of(&cause), text)))
 }
 

@@ -94,8 +94,9 @@ pub(super) fn link_to(params: &AlertsParams, page: usize) -> String {
     let filter = params.filter();
     let page = if page > 0 { page.to_string() } else { String::new() };
 
-    let filters = params.words.iter().chain([&filter]).map(|text| ("filter", text.as_str()));
-    let pairs = filters.chain([("owner", &*params.owner), ("page", &page)]);
+    let text = params.text();
+    let pairs = [("filter", &text), ("filter", &filter), ("owner", &params.owner), ("page", &page)];
+    let pairs = pairs.into_iter().map(|(name, value)| (name, value.as_str()));
     format!("{PATH}{}", link::query(pairs.filter(|(_, value)| !value.is_empty())))
 }
 

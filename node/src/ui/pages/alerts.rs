@@ -28,6 +28,7 @@ use crate::ui::parts::marks::{self, Mark};
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
 use crate::ui::parts::place::Badges;
+use crate::ui::parts::shown::Version;
 use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
 use crate::ui::parts::timeline::{LastEvent, last_events};
 use crate::ui::parts::when::When;
@@ -225,8 +226,8 @@ struct ShownGroup {
     /// How many of its alerts are acknowledged, and by whom.
     acknowledged: usize,
     owners: String,
-    /// The newest version among its acknowledgements.
-    version: Option<i64>,
+    /// Of its acknowledgements.
+    version: Version,
     /// The alerts that its button would acknowledge.
     unowned: usize,
     key: String,
@@ -534,7 +535,7 @@ fn shown_group(
         silence: cover::link(params, &group.id()),
         acknowledged,
         owners: group_owners(group),
-        version: silences.map(|silence| silence.updated_at.as_millisecond()).max(),
+        version: Version::of(silences.map(|silence| &**silence)),
         unowned: unowned.filter(|fact| !fact.is_heartbeat).count(),
         key: group.id(),
         is_permitted: is_any_permitted(app, request, &all),
@@ -708,7 +709,9 @@ fn chosen(params: &AlertsParams) -> Vec<Chosen> {
         add(one.to_string(), true, &|params| params.matchers.retain(|other| other != one));
     }
     for word in &params.words {
-        add(word.clone(), true, &|params| params.words.retain(|other| other != word));
+        add(crate::ui::parts::words::typed(word), true, &|params| {
+            params.words.retain(|other| other != word);
+        });
     }
     if !params.owner.is_empty() {
         add(format!("owner: {}", params.owner), true, &|params| params.owner.clear());

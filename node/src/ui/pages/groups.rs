@@ -33,7 +33,7 @@ struct GroupsPage {
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
     let f = Frame::new(app, request, "groups", "alerts silences log");
-    let params = AlertsParams::read(request.query, app.engine.matcher_mode());
+    let params = AlertsParams::read(request.query, app.engine.matcher_mode()).without_owner();
     let alerts = AlertQuery {
         matchers: params.matchers.clone(),
         receiver: params.receiver_regex.clone(),
@@ -53,7 +53,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let shown = found.iter().skip(first).take(GROUPS_MAX);
     let shown =
         shown.map(|one| group_state(app, one, &app.engine.group_deliveries(one.id), request.now));
-    let (filter, text) = (params.filter(), params.words.join(" "));
+    let (filter, text) = (params.filter(), params.text());
     let turned = |page: usize| {
         let page = page.to_string();
         let pairs = [

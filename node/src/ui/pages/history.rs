@@ -88,7 +88,7 @@ struct HistoryPage<'a> {
 
 pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
     let query = request.query;
-    let params = AlertsParams::read(query, app.engine.matcher_mode());
+    let params = AlertsParams::read(query, app.engine.matcher_mode()).without_owner();
     let mut page = HistoryPage::new(app, request, &params);
 
     let mut status = StatusCode::OK;
@@ -175,7 +175,7 @@ impl<'a> HistoryPage<'a> {
             tab,
             tabs: Tab::ALL.map(|one| (one.word(), link(one), one == tab)),
             filter: params.filter(),
-            text: params.words.join(" "),
+            text: params.text(),
             is_filtered: is_searched || !params.receiver.is_empty() || !result.is_empty(),
             mistake: params.mistake(),
             wrong_period: String::new(),
@@ -230,7 +230,7 @@ impl<'a> HistoryPage<'a> {
         let find = self.search(params.clone(), period);
 
         Some(match Format::read(request.query).transpose()? {
-            Ok(format) => export(app, format, period, (0, usize::MAX), find).await,
+            Ok(format) => export(app, format.for_people(), period, (0, usize::MAX), find).await,
             Err(error) => Err(error),
         })
     }

@@ -17,6 +17,7 @@ use crate::ui::parts::cover::link_for;
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
 use crate::ui::parts::message::{alerts, outages, resolved};
 use crate::ui::parts::outages::{Folding, ListOptions, OutageList};
+use crate::ui::parts::shown::ShownVersions;
 
 /// The value of the button for [`MessageAlerts::joined`].
 const JOINED: &str = "joined";
@@ -42,7 +43,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
         action: AckAction::Acknowledge,
         value,
         seen: request.now,
-        version: None,
+        shown: ShownVersions::default(),
     };
     let mut page = AcknowledgePage::new(app, request, f, button, offered);
     page.leaves_heartbeats = offered.len() < alerts.listed.len();

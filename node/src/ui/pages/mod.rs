@@ -16,6 +16,8 @@ pub(super) mod message;
 pub(super) mod report;
 pub(super) mod routes;
 pub(super) mod settings;
+pub(super) mod silence_actions;
 pub(super) mod silences;
+mod stale;
 pub(super) mod status;
 mod withdraw;

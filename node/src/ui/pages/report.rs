@@ -10,6 +10,8 @@ use tocsin_core::matcher::Matcher;
 use tocsin_core::report::ReportRow;
 use tocsin_service::web::Body;
 
+use crate::api::export_report;
+use crate::api::outages::Format;
 use crate::app::{App, HttpRequest};
 use crate::engine::Ranking;
 use crate::ui::parts::frame::{Frame, page as answer};
@@ -35,26 +37,29 @@ struct ReportPage<'a> {
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
-    let mut params = AlertsParams::read(request.query, app.engine.matcher_mode());
-    // As for amtool, a word is the name of an alert: the API, which makes the CSV, knows matchers alone.
-    params.matchers.extend(params.words.drain(..).map(|word| Matcher::equal("alertname", word)));
+    let params = AlertsParams::read(request.query, app.engine.matcher_mode()).without_owner();
 
     let receiver = request.query.last("receiver");
     let passes = |labels: &Labels| params.passes(labels);
     let mut ranked =
         app.engine.report(request.query.last("by"), receiver, Ranking::Messages, passes);
+    if request.query.last("format") == "csv" {
+        return export_report(ranked, Format::Spreadsheet, usize::MAX);
+    }
+
     let by = ranked.report().by().join(", ");
     let shown = Vec::from_iter((0..ROWS_MAX).filter_map(|rank| ranked.take(rank)));
 
     let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
-    let csv = [("format", "csv"), ("by", &by)]
-        .into_iter()
-        .chain(filters.iter().map(|text| ("filter", &**text)));
+    let (filter, text) = (params.filter(), params.text());
+    let selection = [("filter", &*filter), ("filter", &text), ("receiver", receiver)];
+    let csv = [("format", "csv"), ("by", &by)].into_iter().chain(selection);
+    let csv = csv.filter(|(_, value)| !value.is_empty());
     let history = |row: &ReportRow| {
         let own = row.labels.iter().map(|(name, value)| Matcher::equal(name, value).to_string());
         let filters: Vec<String> = own.chain(filters.iter().cloned()).collect();
         let filter = filters.join(",");
-        let pairs = [("filter", &*filter), ("receiver", receiver)].into_iter();
+        let pairs = [("filter", &*filter), ("filter", &text), ("receiver", receiver)].into_iter();
         format!("history{}", link::query(pairs.filter(|(_, value)| !value.is_empty())))
     };
 
@@ -63,9 +68,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         request,
         &ReportPage {
             f: Frame::new(app, request, "report", "cluster"),
-            filter: params.filter(),
+            filter: if text.is_empty() { filter.clone() } else { text.clone() },
             mistake: params.mistake(),
-            csv: format!("api/v2/history/report{}", link::query(csv)),
+            csv: format!("report{}", link::query(csv)),
             rows: shown.into_iter().map(|row| (history(&row), row)).collect(),
             more: ranked.count().saturating_sub(ROWS_MAX),
             by: by.clone(),

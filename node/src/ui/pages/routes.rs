@@ -17,12 +17,13 @@ use tocsin_service::duration::format_duration;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::{AlertQuery, Failing, GroupQuery};
+use crate::engine::{AlertQuery, Delivery, DeliveryState, Failing, GroupQuery, Target};
 use crate::health::{Failures, cause};
 use crate::ui::parts::frame::{Frame, error, page as answer};
-use crate::ui::parts::link;
+use crate::ui::parts::marks::{ShownPhrase, prediction};
 use crate::ui::parts::params::lacks_commas;
 use crate::ui::parts::when::When;
+use crate::ui::parts::{link, words};
 
 #[derive(Template)]
 #[template(path = "routes.html", whitespace = "minimize")]
@@ -33,7 +34,11 @@ struct RoutesPage {
     labels: String,
     mistake: String,
     tested: bool,
-    found: Vec<(String, u32)>,
+    /// The receivers that would be notified without a further condition.
+    notified: Vec<String>,
+    predictions: Vec<Prediction>,
+    /// The address of this page with its labels.
+    here: String,
     nodes: Vec<TreeItem>,
     receivers: Vec<ShownReceiver>,
     /// Whether test notifications are allowed.
@@ -42,6 +47,22 @@ struct RoutesPage {
     /// The receiver that was tested; `trials` has the result of each integration.
     tested_receiver: String,
     trials: Vec<(String, String)>,
+}
+
+impl RoutesPage {
+    fn has_fallback(&self) -> bool {
+        self.predictions.iter().any(|one| one.fallback.is_some())
+    }
+}
+
+/// What would become of the tested alert on one route.
+struct Prediction {
+    route: u32,
+    /// The receiver, with an integration if these differ.
+    name: String,
+    condition: ShownPhrase,
+    /// The receiver's fallback, if an integration is failing.
+    fallback: Option<Box<str>>,
 }
 
 /// The tree as a list: a route, its children, then `Close`.
@@ -153,7 +174,7 @@ fn show(
     tested_receiver: String,
     trials: Vec<(String, String)>,
 ) -> Response<Body> {
-    let f = Frame::new(app, request, "routes", "alerts log");
+    let f = Frame::new(app, request, "routes", "alerts silences log");
     let config = app.engine.config();
     let routes = &config.routes;
     let text = request.query.last("labels").trim().to_owned();
@@ -161,19 +182,17 @@ fn show(
         Ok(labels) => (labels, String::new()),
         Err(mistake) => (None, mistake),
     };
-    let hits: Vec<RouteIndex> =
-        labels.as_ref().map(|labels| routes.matching(labels)).unwrap_or_default();
+    let hits = labels.as_ref().map_or_default(|labels| app.engine.predict(labels));
     let mut drawing = Drawing {
         routes,
         intervals: &config.intervals,
         now: request.now,
         counts: counts(app, routes),
-        hits: hits.iter().copied().collect(),
+        hits: hits.iter().map(|(route, _)| *route).collect(),
         nodes: Vec::new(),
     };
     drawing.draw(routes.root(), false);
     let nodes = drawing.nodes;
-    let found = hits.iter().filter_map(|hit| Some((routes.get(*hit)?.receiver.to_string(), hit.0)));
     answer(
         request,
         &RoutesPage {
@@ -191,13 +210,51 @@ fn show(
             trials,
             f,
             tested: labels.is_some(),
-            found: found.collect(),
+            notified: notified(&hits),
+            predictions: hits.iter().flat_map(|hit| predictions(app, hit, request.now)).collect(),
+            here: format!(
+                "routes{}",
+                link::query([("labels", &*text)].into_iter().filter(|_| labels.is_some()))
+            ),
             labels: text,
             mistake,
             nodes,
             receivers: receivers(app, request.now),
         },
     )
+}
+
+fn notified(hits: &[(RouteIndex, Vec<Delivery>)]) -> Vec<String> {
+    let is_due = |one: &&Delivery| {
+        matches!(one.state, DeliveryState::Waiting { until: Some(_) }) && !one.target.is_escalation
+    };
+    let due = hits.iter().flat_map(|(_, deliveries)| deliveries).filter(is_due);
+
+    let mut named = HashSet::new();
+    due.map(|one| one.target.receiver.to_string())
+        .filter(|name| named.insert(name.clone()))
+        .collect()
+}
+
+/// Integrations share a line unless some of them are failing.
+fn predictions(
+    app: &App,
+    (route, deliveries): &(RouteIndex, Vec<Delivery>),
+    now: Timestamp,
+) -> Vec<Prediction> {
+    let is_failing = |one: &Delivery| matches!(one.state, DeliveryState::Failing(_));
+    let differ = deliveries.len() > 1 && deliveries.iter().any(is_failing);
+
+    let line = |delivery: &Delivery| {
+        let Target { receiver, integration, .. } = &*delivery.target;
+        Prediction {
+            route: route.0,
+            name: if differ { format!("{receiver} ({integration})") } else { receiver.to_string() },
+            condition: prediction(&app.engine, delivery, now),
+            fallback: app.engine.fallback(receiver).filter(|_| is_failing(delivery)),
+        }
+    };
+    deliveries.iter().take(if differ { usize::MAX } else { 1 }).map(line).collect()
 }
 
 /// Reads labels as `amtool config routes test` does, or as matchers with quotes, commas, braces.
@@ -207,9 +264,11 @@ fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
     }
     let mode = app.engine.matcher_mode();
     let words: Result<Vec<_>, _> =
-        text.split_whitespace().map(|word| parse_matchers(word, mode)).collect();
+        words::split(text).map(|word| parse_matchers(word, mode)).collect();
     let parsed: Vec<Matcher> = match words {
-        Ok(words) if !text.contains(',') => words.into_iter().flat_map(|one| one.value.0).collect(),
+        Ok(words) if !text.contains(',') || text.contains('"') => {
+            words.into_iter().flat_map(|one| one.value.0).collect()
+        }
         _ => match parse_matchers(text, mode).map_err(|error| error.to_string())?.value {
             all if lacks_commas(text, &all) => {
                 return Err("put commas between labels, or quotes around a value".to_owned());

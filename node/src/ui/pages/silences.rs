@@ -1,5 +1,6 @@
 //! `/silences` and `/silences/ID`: silences, and the alerts that they match or have muted.
 
+use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use tocsin_core::silence::{Logins, Silence, Silencer, State};
 use tocsin_core::time;
 use tocsin_service::web::Body;
 
-use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::{AlertQuery, SilenceError};
+use crate::engine::AlertQuery;
 use crate::ui::parts::command::{arguments, shell};
-use crate::ui::parts::frame::{Frame, error, page as answer, see_other};
+use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::labels::{self, AlertRow};
-use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::params::{AlertsParams, holds};
 use crate::ui::parts::scopes::names_host;
+use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{ANNOTATION, Submission};
 use crate::ui::parts::when::{When, span};
 use crate::ui::parts::{link, place};
@@ -35,7 +36,9 @@ const AFFECTED_MAX: usize = 50;
 pub(super) const FORM_MAX_BYTES: usize = 1 << 20;
 /// A silence that ends within this time is marked.
 const SOON: Duration = Duration::from_secs(3600);
-const STATES: [State; 3] = [State::Active, State::Pending, State::Expired];
+/// How long a form waits for a node that has just started or been stalled.
+const CATCH_UP_MAX: Duration = Duration::from_secs(7);
+pub(super) const STATES: [State; 3] = [State::Active, State::Pending, State::Expired];
 
 #[derive(Template)]
 #[template(path = "silences.html", whitespace = "minimize")]
@@ -97,17 +100,20 @@ pub(super) fn tabs(
 /// The silences that pass the filter. Acknowledgements have their own tab once they have begun.
 pub(super) fn find(app: &App, request: &HttpRequest<'_>, params: &AlertsParams) -> Vec<Submission> {
     let now = request.now;
-    let text = params.words.join(" ").to_lowercase();
     let silences = app
         .engine
         .find_silences(|one| !one.is_acknowledgement() || one.state(now) == State::Pending);
 
     let mut all = Submission::all(&silences, &request.actor.rights, now);
     all.retain(|one| {
-        let is_named = || one.name().is_some_and(|name| name.to_lowercase().contains(&text));
-        one.parts()
-            .iter()
-            .any(|part| contains(part, &params.matchers) && (holds_text(part, &text) || is_named()))
+        let name = LazyCell::new(|| one.name().unwrap_or_default());
+        let passes = |part: &Arc<Silence>| {
+            params.wants_owner(&part.created_by)
+                && contains(part, &params.matchers)
+                && params.words.iter().all(|word| holds_word(part, word) || holds(&name, word))
+        };
+
+        one.parts().iter().any(passes)
     });
     all
 }
@@ -115,6 +121,7 @@ pub(super) fn find(app: &App, request: &HttpRequest<'_>, params: &AlertsParams) 
 /// A silence, or the silences of one submission, as a row.
 pub(super) struct ShownSilence {
     pub(super) id: String,
+    pub(super) version: Version,
     /// The name of the scope, if there are several parts.
     scope: Option<String>,
     pub(super) state: &'static str,
@@ -140,8 +147,13 @@ pub(super) struct ShownSilence {
     pub(super) to: String,
 }
 
-fn shown(submission: &Submission, request: &HttpRequest<'_>, affects: usize) -> ShownSilence {
-    let first = shown_part(submission.first(), request, affects);
+pub(super) fn shown(
+    submission: &Submission,
+    request: &HttpRequest<'_>,
+    affects: usize,
+) -> ShownSilence {
+    let version = Version::of(submission.parts().iter().map(|part| &**part));
+    let first = ShownSilence { version, ..shown_part(submission.first(), request, affects) };
 
     match submission.name() {
         None => first,
@@ -165,6 +177,7 @@ fn shown_part(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> S
     ];
     ShownSilence {
         id: silence.id.to_string(),
+        version: Version::of([silence]),
         scope: None,
         state: silence.state(now).as_str(),
         sets: sets.collect(),
@@ -218,18 +231,16 @@ fn contains(silence: &Silence, wanted: &[Matcher]) -> bool {
     wanted.iter().all(|wanted| own().any(|own| own == wanted || names_host(own, wanted)))
 }
 
-fn holds_text(silence: &Silence, text: &str) -> bool {
-    let texts = [&*silence.comment, &*silence.created_by, &*silence.id];
-    text.is_empty()
-        || texts.iter().any(|one| one.to_lowercase().contains(text))
-        || silence.matcher_sets.iter().any(|set| set.to_string().to_lowercase().contains(text))
+fn holds_word(silence: &Silence, word: &str) -> bool {
+    [&silence.comment, &silence.created_by, &silence.id].iter().any(|text| holds(text, word))
+        || silence.matcher_sets.iter().any(|set| holds(&set.to_string(), word))
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
     let f = Frame::new(app, request, "silences", "silences alerts");
     let query = request.query;
     let params = AlertsParams::read(query, app.engine.matcher_mode());
-    let text = params.words.join(" ");
+    let text = params.text_with_owner();
     let idle = query.last("affects") == "none";
     let mut all = find(app, request, &params);
     let state =
@@ -307,7 +318,7 @@ pub(super) fn link_to(
     state: State,
     page: usize,
 ) -> String {
-    let (filter, text, page) = (params.filter(), params.words.join(" "), page.to_string());
+    let (filter, text, page) = (params.filter(), params.text_with_owner(), page.to_string());
     let pairs = [
         ("state", state.as_str()),
         ("filter", &filter),
@@ -325,16 +336,18 @@ fn done(query: &Query<'_>) -> String {
         if count == "1" { "1 silence".to_owned() } else { format!("{count} silences") }
     };
     let count = query.last("count").parse::<u32>().unwrap_or(1).to_string();
+    let others = |what| match query.last("known").parse::<u32>() {
+        Ok(known @ 1..) => format!(", {known} {what}"),
+        _ => String::new(),
+    };
+
     match query.last("done") {
         "created" => "Silence created.".to_owned(),
         "updated" => "Silence updated.".to_owned(),
-        "expired" => format!("{} expired.", silences(&count)),
-        "extended" => format!("{} extended.", silences(&count)),
-        "imported" => match query.last("known").parse::<u32>() {
-            Ok(known @ 1..) => format!("{} imported, {known} already here.", silences(&count)),
-            _ => format!("{} imported.", silences(&count)),
-        },
-        "over" => "Not extended: the silence had already expired.".to_owned(),
+        "expired" => format!("{} expired{}.", silences(&count), others("had expired already")),
+        "extended" => format!("{} extended{}.", silences(&count), others("had expired already")),
+        "imported" => format!("{} imported{}.", silences(&count), others("already here")),
+        "over" => format!("Nothing was changed: {} had already expired.", silences(&count)),
         "none" => "Nothing was selected.".to_owned(),
         _ => String::new(),
     }
@@ -383,6 +396,7 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
                 ("created" | "updated", State::Expired) => {
                     "This silence was saved earlier, and has since expired.".to_owned()
                 }
+                ("over", State::Expired) => why_unchanged(submission.first()),
                 _ => done(request.query),
             },
             affected,
@@ -394,6 +408,16 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
             ),
         },
     )
+}
+
+/// A silence that has ended before its time has the moment of its last change as its end.
+fn why_unchanged(silence: &Silence) -> String {
+    let ended_by = silence.logins.updater().filter(|_| silence.ends_at <= silence.updated_at);
+
+    match ended_by {
+        Some(name) => format!("Nothing was changed: {name} had already expired or replaced it."),
+        None => "Nothing was changed: the silence had already expired.".to_owned(),
+    }
 }
 
 /// The first alerts that pass `wanted`, and the number of all.
@@ -417,112 +441,39 @@ fn affected(
     (rows, count)
 }
 
-fn gone(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+pub(super) fn gone(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
     let text = "It does not exist, or it expired so long ago that it was deleted.";
     error(app, request, StatusCode::NOT_FOUND, "Silence not found", text)
 }
 
-/// Reads the body of a form.
+/// Reads the body of a form; see [`large_form`].
 #[expect(clippy::result_large_err, reason = "the caller returns the response as it is")]
 pub(super) async fn form(
     app: &App,
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<String, Response<Body>> {
-    match app.bodies.read(body, FORM_MAX_BYTES).await {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+    large_form(app, request, body, FORM_MAX_BYTES).await
+}
+
+/// Reads the body of a form. A node that has been stalled first learns what others have changed
+/// meanwhile, because the form is compared with the present state.
+#[expect(clippy::result_large_err, reason = "the caller returns the response as it is")]
+pub(super) async fn large_form(
+    app: &App,
+    request: &HttpRequest<'_>,
+    body: Incoming,
+    max_bytes: usize,
+) -> Result<String, Response<Body>> {
+    match app.bodies.read(body, max_bytes).await {
+        Ok(bytes) => {
+            // After the time limit, what is known decides.
+            let _ = tokio::time::timeout(CATCH_UP_MAX, app.engine.cluster().wait_caught_up()).await;
+            Ok(String::from_utf8_lossy(&bytes).into_owned())
+        }
         Err(mistake) => {
             let status = mistake.status();
             Err(error(app, request, status, "The form could not be read", &mistake.to_string()))
         }
     }
-}
-
-/// Ends or extends one silence.
-pub(crate) async fn act(
-    app: &Arc<App>,
-    request: &HttpRequest<'_>,
-    id: &str,
-    body: Incoming,
-) -> Response<Body> {
-    let text = match form(app, request, body).await {
-        Ok(text) => text,
-        Err(answer) => return answer,
-    };
-    let form = Query::parse(&text);
-    let Some((submission, _)) = Submission::find(app, request, id) else {
-        return gone(app, request);
-    };
-
-    match change(app, request, &submission, &form).await {
-        Ok(done) => see_other(&format!("../silences/{id}?done={done}")),
-        Err(SilenceError::NotFound) => gone(app, request),
-        Err(mistake) => refused(app, request, &mistake),
-    }
-}
-
-/// Ends or extends the ticked silences.
-pub(crate) async fn bulk(
-    app: &Arc<App>,
-    request: &HttpRequest<'_>,
-    body: Incoming,
-) -> Response<Body> {
-    let text = match form(app, request, body).await {
-        Ok(text) => text,
-        Err(answer) => return answer,
-    };
-    let form = Query::parse(&text);
-    let (mut count, mut did) = (0, "none");
-    let mut denial = None;
-
-    let ticked = BTreeSet::from_iter(form.all("id"));
-    let mut chosen =
-        Submission::all(&app.engine.find_silences(|_| true), &request.actor.rights, request.now);
-    chosen.retain(|one| one.parts().iter().any(|part| ticked.contains(&*part.id)));
-
-    for submission in &chosen {
-        match change(app, request, submission, &form).await {
-            Ok("over") if count == 0 => did = "over",
-            // Somebody else has ended it.
-            Ok("over") | Err(SilenceError::NotFound) => {}
-            Ok(done) => (count, did) = (count + 1, done),
-            Err(mistake) if mistake.is_forbidden() => denial = Some(mistake),
-            Err(mistake) => return refused(app, request, &mistake),
-        }
-    }
-
-    if let Some(denial) = denial {
-        let title = format!("{count} of {} silences were changed", form.all("id").count());
-        return error(app, request, status_of(&denial), &title, &denial.to_string());
-    }
-
-    let state =
-        STATES.into_iter().find(|one| one.as_str() == form.last("state")).unwrap_or(State::Active);
-    let query = request.query;
-    let params = AlertsParams::read(query, app.engine.matcher_mode());
-    let back = link_to(&params, query.last("affects") == "none", query.last("sort"), state, 0);
-    see_other(&format!("{back}&done={did}&count={count}"))
-}
-
-fn refused(app: &Arc<App>, request: &HttpRequest<'_>, mistake: &SilenceError) -> Response<Body> {
-    let title = "The silence was not changed";
-    error(app, request, status_of(mistake), title, &mistake.to_string())
-}
-
-/// Ends or extends a silence, as the button of the form says; returns what was done.
-async fn change(
-    app: &App,
-    request: &HttpRequest<'_>,
-    submission: &Submission,
-    form: &Query<'_>,
-) -> Result<&'static str, SilenceError> {
-    let actor = request.actor.calling_itself(form.last("visitor"));
-    if form.last("do") != "extend" {
-        app.engine.expire_silences_as(&actor, &submission.ids()).await?;
-        return Ok("expired");
-    }
-
-    let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_secs(3600));
-    let count = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
-    Ok(if count == 0 { "over" } else { "extended" })
 }

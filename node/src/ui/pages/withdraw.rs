@@ -7,11 +7,13 @@ use http::Response;
 use tocsin_service::web::Body;
 
 use super::acknowledge::AckButton;
+use super::stale::Verdict;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::AcknowledgedAlert;
 use crate::message::cut::listed;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::labels::{ShownAck, shown_ack};
+use crate::ui::parts::shown::Version;
 use crate::ui::parts::{place, timeline};
 
 const ROWS_MAX: usize = 20;
@@ -28,26 +30,26 @@ struct WithdrawPage<'a> {
     /// The titles of the first alerts, with their acknowledgements.
     rows: Vec<(String, ShownAck)>,
     count: usize,
-    /// The newest [`ShownAck::version`].
-    version: i64,
+    version: Version,
+    /// Why the button has not acted.
+    notice: String,
 }
 
-/// The page that asks first; `None` if the visitor has seen what ends, and may end it at once.
-pub(super) fn question(
+/// The page that asks first, or says why nothing ends. `None` if the visitor has seen what ends, and
+/// may end it at once.
+pub(super) fn page(
     app: &App,
     request: &HttpRequest<'_>,
     (form, button): (&Query<'_>, &AckButton),
     name: &str,
     ending: &[AcknowledgedAlert],
+    (verdict, version): (Verdict, Version),
 ) -> Option<Response<Body>> {
-    let version = ending.iter().map(|one| one.silence.updated_at.as_millisecond()).max()?;
-
-    // A button without a version, such as *Undo*, selects by itself what it may end.
-    let has_changed = version > button.version?;
-
     let mut owners = BTreeSet::from_iter(ending.iter().map(|one| &*one.silence.created_by));
-    let is_foreign = owners.iter().any(|owner| *owner != name);
-    if !has_changed && (!is_foreign || !form.last("confirmed").is_empty()) {
+
+    // *Undo* selects by itself what it may end.
+    let is_foreign = !button.is_undo() && owners.iter().any(|owner| *owner != name);
+    if verdict == Verdict::AsShown && (!is_foreign || !form.last("confirmed").is_empty()) {
         return None;
     }
 
@@ -72,6 +74,7 @@ pub(super) fn question(
         rows: first.iter().map(row).collect(),
         count: ending.len(),
         version,
+        notice: verdict.into_notice(),
     };
     Some(answer(request, &page))
 }

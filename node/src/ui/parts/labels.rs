@@ -9,6 +9,7 @@ use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::silence::Silence;
 use tocsin_go::regex::quote_meta;
 
+use super::shown::Version;
 use super::when::{When, span};
 use super::{link, place, submission};
 use crate::app::HttpRequest;
@@ -101,8 +102,7 @@ pub(crate) struct ShownAck {
     pub(crate) more: String,
     /// The silence.
     pub(crate) id: String,
-    /// When the silence last changed, in milliseconds. A withdrawal of a later version asks first.
-    pub(crate) version: i64,
+    pub(crate) version: Version,
 }
 
 /// An annotation.
@@ -343,7 +343,7 @@ pub(crate) fn shown_ack(silence: &Silence, now: Timestamp) -> ShownAck {
         since: When::distance(silence.updated_at, now),
         more: format!("{why} ({left} left)"),
         id: silence.id.to_string(),
-        version: silence.updated_at.as_millisecond(),
+        version: Version::of([silence]),
     }
 }
 

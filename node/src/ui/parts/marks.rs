@@ -28,6 +28,18 @@ pub(crate) fn summary(engine: &Handle, deliveries: &[Delivery]) -> ShownPhrase {
     ShownPhrase { phrase: wording::summary(engine, deliveries), now: engine.now() }
 }
 
+/// What would become of an alert at an integration. A predicted wait must not count down.
+pub(crate) fn prediction(engine: &Handle, delivery: &Delivery, now: Timestamp) -> ShownPhrase {
+    let mut phrase = wording::condition(engine, delivery);
+
+    if let DeliveryState::Waiting { until: Some(_) } = delivery.state {
+        let unless = ", unless somebody acknowledges it";
+        phrase = Phrase::new(phrase.plain(now));
+        phrase = phrase.text(if delivery.target.is_escalation { unless } else { "" });
+    }
+    ShownPhrase { phrase, now }
+}
+
 pub(crate) struct Mark {
     /// Of the receiver or the integration.
     pub(crate) name: String,

@@ -211,13 +211,20 @@ fn notified_in_run(run: &[&Story<'_>], found: &FoundOutages) -> String {
     let notified = run.iter().filter(|story| story.outages().any(Outage::is_notified)).count();
     let escalated = run.iter().filter(|story| story.outages().any(has_escalated)).count();
 
-    let mut text = format!("in {notified} of {} outages", run.len());
+    let is_unknown =
+        |story: &&&Story<'_>| story.main.is_incomplete && !story.outages().any(Outage::is_notified);
+    let unknown = run.iter().filter(is_unknown).count();
+
+    let mut text = format!("in {notified} of {} outages", run.len() - unknown);
     let receivers = Vec::from_iter(notified_receivers(run, found));
     if !receivers.is_empty() {
         text += &format!(" ({})", receivers.join(", "));
     }
     if escalated > 0 {
         text += &format!("; {escalated} escalated");
+    }
+    if unknown > 0 {
+        text += &format!("; {unknown} no longer known");
     }
     text
 }

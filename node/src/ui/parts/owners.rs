@@ -7,6 +7,7 @@ use std::time::Duration;
 use tocsin_core::silence::ACKNOWLEDGEMENT_LENGTH;
 
 use super::link;
+use super::shown::Version;
 use super::when::span;
 use crate::access::Actor;
 use crate::app::App;
@@ -21,6 +22,7 @@ pub(crate) struct AlertOwner {
     pub(crate) count: usize,
     /// Whether the visitor may take over any of these alerts.
     pub(crate) is_permitted: bool,
+    pub(crate) version: Version,
     /// Link to these alerts.
     pub(crate) to: String,
 }
@@ -47,6 +49,9 @@ pub(crate) fn owners(
         is_permitted: all
             .iter()
             .any(|one| *one.silence.created_by == *name && actor.responds_to(&one.labels)),
+        version: Version::of(
+            all.iter().map(|one| &*one.silence).filter(|one| *one.created_by == *name),
+        ),
         to: format!("{path}{}", link::query([("owner", name)])),
     };
     counts.into_iter().take(OWNERS_MAX).map(owner).collect()

@@ -10,13 +10,16 @@ use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::silence;
 use tocsin_go::regex::Regex;
 
-use super::link;
+use super::{link, words};
 use crate::app::Query;
 use crate::engine::AcknowledgedAlert;
 use crate::message::cut::short_line;
 
 /// Beyond any list, and small enough to be multiplied by the rows of a page.
 const PAGE_MAX: usize = 1_000_000;
+
+/// Each word is searched in every alert, so further words of a pasted text are ignored.
+const WORDS_MAX: usize = 32;
 
 /// The order of groups, and of alerts in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -94,7 +97,7 @@ pub(crate) struct AlertsParams {
 }
 
 /// Whether a text contains `word` in any case.
-pub(super) fn holds(text: &str, word: &str) -> bool {
+pub(crate) fn holds(text: &str, word: &str) -> bool {
     if !text.is_ascii() || !word.is_ascii() {
         return text.to_lowercase().contains(&word.to_lowercase());
     }
@@ -174,14 +177,23 @@ impl AlertsParams {
     }
 
     fn add(&mut self, text: &str, mode: Mode) {
-        if text.is_empty() || text == "{}" {
+        let (text, owner) = words::split_owner(text).unwrap_or((text, ""));
+        if !owner.is_empty() {
+            owner.clone_into(&mut self.owner);
+        }
+
+        if let Some(words) = words::read(text) {
+            for word in words.take(WORDS_MAX.saturating_sub(self.words.len())) {
+                if !self.words.iter().any(|known| known == word) {
+                    self.words.push(word.to_owned());
+                }
+            }
             return;
         }
-        // As the page shows this filter, so that it can be edited like the others.
-        if let Some(name) = text.strip_prefix("owner: ") {
-            name.clone_into(&mut self.owner);
+        if text == "{}" {
             return;
         }
+
         match parse_matchers(text, mode) {
             Ok(parsed) if lacks_commas(text, &parsed.value) => {
                 self.mistakes.push((text.to_owned(), "put commas between matchers".to_owned()));
@@ -193,13 +205,34 @@ impl AlertsParams {
                     }
                 }
             }
-            Err(_) if !text.contains(['=', '~', '{', '}', '!']) => {
-                let word = text.to_owned();
-                if !self.words.contains(&word) {
-                    self.words.push(word);
-                }
-            }
             Err(error) => self.mistakes.push((text.to_owned(), error.to_string())),
+        }
+    }
+
+    /// For pages that know no owners.
+    pub(crate) fn without_owner(mut self) -> Self {
+        if !self.owner.is_empty() {
+            let why = "only Alerts and Silences can be filtered by a person".to_owned();
+            self.mistakes.push((format!("owner: {}", std::mem::take(&mut self.owner)), why));
+        }
+        self
+    }
+
+    /// Whether this person's acknowledgements and silences pass, in any letter case.
+    pub(crate) fn wants_owner(&self, name: &str) -> bool {
+        self.owner.is_empty() || self.owner.to_lowercase() == name.to_lowercase()
+    }
+
+    /// The words as they are typed.
+    pub(crate) fn text(&self) -> String {
+        Vec::from_iter(self.words.iter().map(|word| words::typed(word))).join(" ")
+    }
+
+    /// As [`AlertsParams::text`], with the owner.
+    pub(crate) fn text_with_owner(&self) -> String {
+        match &*self.owner {
+            "" => self.text(),
+            owner => format!("{} owner: {owner}", self.text()).trim_start().to_owned(),
         }
     }
 
@@ -242,7 +275,7 @@ impl AlertsParams {
         let owner = &*one.silence.created_by;
         let texts = [("", owner), ("", one.silence.reason())];
 
-        (self.owner.is_empty() || self.owner == owner)
+        self.wants_owner(owner)
             && self.matchers.iter().all(|matcher| matcher.filters(&one.labels))
             && self.holds_words(one.labels.iter(), texts.into_iter())
     }
@@ -306,7 +339,7 @@ impl AlertsParams {
         if !filter.is_empty() {
             pairs.push(("filter", filter));
         }
-        pairs.extend(self.words.iter().map(|word| ("filter", word.clone())));
+        pairs.extend(self.words.iter().map(|word| ("filter", words::typed(word))));
         pairs
     }
 
@@ -408,7 +441,7 @@ mod tests {
     #[test]
     fn what_is_no_matcher_is_a_word_or_a_mistake() {
         let params = read("filter=Disk+full&filter=a%3D&filter=b%3D~%22(%22");
-        assert_eq!(params.words, ["Disk full"]);
+        assert_eq!(params.words, ["Disk", "full"]);
         assert_eq!(params.mistakes.len(), 1, "an empty value is a matcher, an open bracket is not");
     }
 }

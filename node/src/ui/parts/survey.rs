@@ -322,7 +322,7 @@ impl Survey {
         let silenced = acknowledgements.clone().count() < view.silenced_by.len();
         let names = acknowledgements.clone().map(|one| ("", &*one.created_by));
         let has_owner =
-            params.owner.is_empty() || names.clone().any(|(_, name)| name == params.owner);
+            params.owner.is_empty() || names.clone().any(|(_, name)| params.wants_owner(name));
         if !has_owner
             || !params.holds_words(view.alert.labels(), view.alert.annotations().chain(names))
         {

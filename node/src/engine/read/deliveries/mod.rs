@@ -5,6 +5,7 @@
 
 mod member;
 mod past;
+mod prediction;
 pub(in crate::engine) mod state;
 
 use std::collections::BTreeMap;

@@ -22,10 +22,11 @@ use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::inhibit::{Inhibitor, Rule};
-use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
+use tocsin_core::label::{AlertHash, Fingerprint, Lookup, hash_xx};
 use tocsin_core::missed_outage::{MissedOutage, Stage};
 use tocsin_core::post::{self, Version};
 use tocsin_core::quota::Quota;
+use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tocsin_service::host;
@@ -150,6 +151,18 @@ impl AlertTable {
         }
         ordered.truncate(max);
         ordered
+    }
+
+    /// The alert that would inhibit an alert with these labels.
+    pub(in crate::engine) fn inhibitor_of(
+        &self,
+        labels: &dyn Lookup,
+        now: Timestamp,
+        coverage: &IngestCoverage,
+    ) -> Option<Fingerprint> {
+        let (_, source) = self.slots.lock().inhibitor.rule_and_source(labels, now, coverage)?;
+
+        Some(source)
     }
 
     /// Reads every record.
@@ -511,7 +524,6 @@ mod tests {
     use tocsin_core::alert::EndKind;
     use tocsin_core::label::Labels;
     use tocsin_core::matcher::{Mode, parse_matchers};
-    use tocsin_core::resolution::IngestCoverage;
     use tocsin_core::time::{Offset, Offsets};
     use tocsin_service::clock::SystemClock;
 

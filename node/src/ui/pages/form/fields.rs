@@ -19,6 +19,8 @@ use crate::ui::parts::submission::is_part;
 pub(super) const ROWS_MAX: usize = 64;
 /// Matchers of chosen alerts that are shown without unfolding them.
 const SHOWN_MAX: usize = 4;
+/// Texts with several lines that one form keeps.
+const ORIGINALS_MAX: usize = 2 * ROWS_MAX;
 /// The fields that can be wrong, as they follow each other on the page.
 const FIELDS: [&str; 7] =
     ["length", "ends", "starts", "creator", "comment", "matchers", "annotations"];
@@ -54,7 +56,7 @@ pub(super) struct SilenceForm {
     pub(super) has_only_team: bool,
     /// The same for all submissions of one opened form.
     pub(super) token: String,
-    /// See [`super::conflict::version`]; empty for a new silence.
+    /// The [version](crate::ui::parts::shown::Version) that the form has shown; empty for a new silence.
     pub(super) version: String,
     /// Asks before the form undoes somebody's change.
     pub(super) question: String,
@@ -186,9 +188,25 @@ impl SilenceForm {
         notes.chain([("", "")])
     }
 
+    /// The texts that a field cannot hold as they are, as JSON, whose line ends no browser changes.
+    pub(super) fn original_texts(&self) -> Vec<String> {
+        let values = self.rows.iter().map(|row| &row.value);
+        let values = values.chain(self.annotations.iter().map(|(_, value)| value));
+        let broken = values.filter(|text| **text != one_line(text));
+        let trimmed = [&self.creator, &self.comment].into_iter();
+
+        let texts = broken.chain(trimmed.filter(|text| **text != one_line(text).trim()));
+        texts.map(|text| serde_json::Value::from(text.as_str()).to_string()).collect()
+    }
+
     pub(super) fn zone_shown(&self) -> &str {
         if time_zone(&self.zone).is_some() { &self.zone } else { "UTC" }
     }
+}
+
+/// A text as a field shows it. A browser would join its lines without a blank.
+pub(super) fn one_line(text: &str) -> String {
+    text.replace(['\r', '\n'], " ")
 }
 
 /// Reads the fields. A time that differs from the one shown before was changed by the user.
@@ -199,12 +217,19 @@ pub(super) fn read(
     now: Timestamp,
 ) -> SilenceForm {
     let text = |name: &str| sent.last(name).trim().to_owned();
+    let originals = sent.all("original").filter_map(|json| serde_json::from_str(json).ok());
+    let originals = Vec::<String>::from_iter(originals.take(ORIGINALS_MAX));
+    let unchanged = |shown: &str| originals.iter().find(|one| one_line(one) == shown).cloned();
+    let kept_text = |name| unchanged(sent.last(name)).unwrap_or_else(|| text(name));
+
     let names = sent.all("name").zip(sent.all("op")).zip(sent.all("value"));
     let remove: Option<usize> = sent.last("remove").parse().ok();
     let own_rows = sent.last("own_rows").parse().unwrap_or(usize::MAX);
     let rows =
         names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(at, ((name, op), value))| {
-            let is_exact = sent.all("exact").any(|exact| exact == value);
+            let original = unchanged(value);
+            let is_exact = original.is_some() || sent.all("exact").any(|exact| exact == value);
+            let value = original.as_deref().unwrap_or(value);
             MatcherRow {
                 name: name.trim().to_owned(),
                 op: op.to_owned(),
@@ -224,15 +249,15 @@ pub(super) fn read(
         length: text("length"),
         ends: text("ends"),
         zone: text("zone"),
-        creator: text("creator"),
-        comment: text("comment"),
+        creator: kept_text("creator"),
+        comment: kept_text("comment"),
         chosen: text("chosen"),
         token: text("token"),
         version: sent.last("version").to_owned(),
         annotations: sent
             .all("annotation")
             .zip(sent.all("note"))
-            .map(|(name, value)| (name.trim().to_owned(), value.to_owned()))
+            .map(|(name, value)| (name.trim().to_owned(), unchanged(value).unwrap_or(value.into())))
             .filter(|(name, value)| !name.is_empty() || !value.is_empty())
             .collect(),
         ..SilenceForm::default()

@@ -24,6 +24,7 @@ use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::SilenceError;
 use crate::ui::parts::frame::{error, forbidden, not_found, see_other};
+use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{Submission, is_part};
 use fields::{field_of, read};
 use save::{input, list_as_host, new_ids, store};
@@ -113,7 +114,7 @@ pub(crate) async fn post(
             && let Some(question) = conflict::question(&form, &input, current, now)
         {
             form.question = question;
-            form.version = conflict::version(current);
+            form.version = Version::of([&**current]).to_string();
             return show(app, request, id, form, false, StatusCode::CONFLICT).await;
         }
 

@@ -8,7 +8,6 @@ use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::{Silence, State};
 use tocsin_service::duration::format_duration;
 
-use super::conflict;
 use super::fields::{SilenceForm, compile, row_of};
 use super::times::{field, follow, zone};
 use crate::app::{App, HttpRequest};
@@ -16,6 +15,7 @@ use crate::ui::parts::cover::ChosenAlerts;
 use crate::ui::parts::frame::form_token;
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, as_typed_host};
+use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{ANNOTATION, Submission, is_part};
 
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
@@ -32,7 +32,11 @@ pub(super) fn form(
 
     let mut form = SilenceForm { zone: query.last("zone").to_owned(), ..SilenceForm::default() };
     form.token = form_token();
-    form.version = known.filter(|_| is_edit).map(conflict::version).unwrap_or_default();
+    form.version = known.filter(|_| is_edit).map_or_default(|one| Version::of([one]).to_string());
+    if is_edit && known.is_some_and(|one| one.state(request.now) == State::Expired) {
+        form.question =
+            "This silence has expired or been replaced. Update creates a new one.".into();
+    }
 
     let length = app.engine.options().silence_rules().allowed(LENGTH);
     (form.length, form.by) = (format_duration(length), "length");

@@ -9,7 +9,7 @@ use tocsin_core::time::natural;
 use tocsin_service::web::Body;
 
 use super::command::{amtool, curl, curl_expire, link};
-use super::fields::{MatcherRow, SilenceForm, field_of};
+use super::fields::{MatcherRow, SilenceForm, field_of, one_line};
 use super::preview::Preview;
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::frame::{Frame, page_with};

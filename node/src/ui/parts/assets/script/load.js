@@ -124,7 +124,8 @@ const refresh = (live = true) => {
 
   // The result of a form has no address, so a refresh would lose it.
   const frame = ['#top', '#banners'];
-  if ($('[data-form], [data-import], [data-settings], [data-take=ask], .trials'))
+  const isResult = !document.body.dataset.topics;
+  if (isResult || $('[data-form], [data-import], [data-settings], .trials'))
     return load(location.href, { parts: frame, live });
 
   const filter = $('[data-type]');

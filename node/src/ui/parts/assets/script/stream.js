@@ -40,7 +40,7 @@ const noteEvent = () => {
 const listen = () => {
   stream?.close();
   clearInterval(silenceTimer);
-  if (!isLive() || document.hidden || !topics().join('')) return;
+  if (!isLive() || document.hidden) return;
 
   noteEvent();
   const { root, versions } = document.body.dataset;
