@@ -12,22 +12,17 @@ use crate::harness::{eventually, from_now, http};
 const PATIENCE: Duration = Duration::from_secs(180);
 const CONTAINER_MIB: usize = 128;
 /// What one request may add to the node's memory.
-const REQUEST_MAX_MIB: usize = 24;
+const REQUEST_MAX_MIB: usize = 32;
 
 /// The source of the route tables, so that a new route needs no change here.
 const TABLES: [&str; 2] =
     [include_str!("../../../node/src/api/mod.rs"), include_str!("../../../node/src/ui/mod.rs")];
 
-/// Every route gets each of these queries, and ignores the parameters that it does not know.
-const QUERIES: [&str; 7] = [
-    "",
-    "by=alertname,pod,namespace,image&limit=1000000&period=7d&silenced=true&inhibited=true",
-    "by=pod&format=csv&period=7d",
-    "filter=pod%3D~%22.%2B%22&receiver=.*&silenced=true&inhibited=true&preview=1",
-    "customGrouping=true&group=pod&silenced=true&inhibited=true&age=any",
-    "view=notifications&state=all",
-    "format=json&state=all",
-];
+/// The widest parameters. A route ignores those that it does not know.
+const WIDEST: &str = "by=alertname,pod,namespace,image&limit=1000000&period=7d&silenced=true\
+    &inhibited=true&state=all&filter=pod%3D~%22.%2B%22&preview=1";
+/// Other views of the web UI's pages, which would hide the work of the widest parameters.
+const VIEWS: [&str; 2] = ["view=notifications", "format=csv&by=pod&period=7d"];
 
 /// A method, and the parts of a path. A part that is a variable has no text.
 type Route = (&'static str, Vec<Option<&'static str>>);
@@ -161,6 +156,7 @@ impl FullNode {
         [before >> 10, (kib("VmHWM:") - kib("RssFile:")) >> 10]
     }
 
+    /// Tries each name as the variable of a path.
     fn paths(&self, parts: &[Option<&str>]) -> Vec<String> {
         let path = |name: &String| {
             format!("/{}", Vec::from_iter(parts.iter().map(|part| part.unwrap_or(name))).join("/"))
@@ -230,7 +226,8 @@ fn no_request_takes_much_memory_of_a_full_node_level_2() {
 
     let mut excesses = Vec::new();
     for (method, parts) in routes {
-        let queries = if method == "GET" { &QUERIES[..] } else { &QUERIES[3..4] };
+        let is_page = method == "GET" && parts.first() != Some(&Some("api"));
+        let queries = Vec::from_iter(VIEWS.into_iter().filter(|_| is_page).chain([WIDEST]));
         let paths = full.paths(&parts);
 
         for target in

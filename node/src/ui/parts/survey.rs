@@ -3,7 +3,7 @@
 //! Every alert is read once, and few fields of each are kept; the page reads its rows again.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::hash::Hash as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::RouteRef;
 use tocsin_core::silence::Silence;
 use tocsin_core::time;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::params::{Age, AlertsParams, Sort};
 use super::place;
@@ -96,6 +96,21 @@ impl SurveyGroup {
             facts,
             hash: hash_of(group),
         }
+    }
+
+    fn of_labels(labels: Labels) -> Self {
+        Self {
+            hash: xxh3_64(labels.to_string().as_bytes()),
+            labels: Arc::new(labels),
+            routes: Vec::new(),
+            muted_by: String::new(),
+            muted: Muted::default(),
+            facts: Vec::with_capacity(1),
+        }
+    }
+
+    fn values(&self, names: &[String]) -> impl Iterator<Item = &str> {
+        names.iter().map(|name| self.labels.get(name))
     }
 
     /// The time intervals that mute an alert of the group.
@@ -282,32 +297,34 @@ impl Survey {
     fn by_labels(&mut self, app: &App, params: &AlertsParams, alerts: &AlertQuery) {
         let found = app.engine.find_alerts(alerts);
         let mut muted = muted(app, alerts);
-        let mut groups: BTreeMap<Vec<String>, Vec<Fact>> = BTreeMap::new();
-        let identify = |values: &[String]| {
-            let pairs = params.group.iter().zip(values).filter(|(_, value)| !value.is_empty());
-            let labels = Labels::new(pairs);
-            (xxh3_64(labels.to_string().as_bytes()), labels)
-        };
 
+        // Every alert may be a group, so a group's values are kept only once, in its labels.
+        let mut positions = HashMap::<u128, usize>::new();
+        let mut groups = Vec::new();
         app.engine.each_wanted(&AlertQuery::default(), &found, |view| {
-            let values = params.group.iter().map(|name| view.alert.label(name).to_owned());
-            let key = Vec::from_iter(values);
-            if !params.of.is_empty() && !is_shown(params, identify(&key).0) {
-                return;
-            }
+            let pairs = params.group.iter().map(|name| (name, view.alert.label(name)));
+            let mut key = Xxh3Default::new();
+            pairs.clone().for_each(|(_, value)| value.hash(&mut key));
 
-            let is_muted = muted.contains_key(&view.alert.fingerprint());
-            if let Some(fact) = self.look(params, view, is_muted) {
-                groups.entry(key).or_default().push(fact);
+            let position = *positions.entry(key.digest128()).or_insert_with(|| {
+                let labels = Labels::new(pairs.filter(|(_, value)| !value.is_empty()));
+                groups.push(SurveyGroup::of_labels(labels));
+                groups.len() - 1
+            });
+            let group = &mut groups[position];
+
+            let alert = view.alert.fingerprint();
+            if is_shown(params, group.hash)
+                && let Some(fact) = self.look(params, view, muted.contains_key(&alert))
+            {
+                group.facts.push(fact);
+                group.muted.extend(muted.remove_entry(&alert));
             }
         });
-        for (values, facts) in groups {
-            let (hash, labels) = identify(&values);
-            let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
-            let (routes, muted_by) = (Vec::new(), String::new());
-            let labels = Arc::new(labels);
-            self.groups.push(SurveyGroup { labels, routes, muted_by, muted, facts, hash });
-        }
+
+        groups.retain(|group| !group.facts.is_empty());
+        groups.sort_unstable_by(|a, b| a.values(&params.group).cmp(b.values(&params.group)));
+        self.groups = groups;
     }
 
     /// Counts an alert of a group; `None` if it does not pass the filter.
