@@ -1,9 +1,9 @@
 //! What one integration has been told about one group, and what it is still owed.
 //!
 //! A pure state machine whose versions merge without loss; see docs/dev/delivery.md. This file
-//! has the state and its merge, `flush` what a flush records, `incident` what the receiver holds,
-//! `due` the next message, `attempt` the effect of sending it, and `confirmation` what people are
-//! told about it.
+//! has the state and its merge, `record` the steps of a flush, `incident` what the receiver holds,
+//! `due` the next message, `attempt` the effect of sending it, `confirmation` what people are told
+//! about it, and `invariants` what always holds.
 
 mod attempt;
 mod catch_up;
@@ -16,8 +16,10 @@ mod expiry;
 mod fallback;
 mod flush;
 mod incident;
+mod invariants;
 mod moment;
 mod pace;
+mod record;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +31,7 @@ pub use deferral::DEFERRED_BY;
 pub use fallback::{PendingAlert, Streak, slow_request_limit};
 pub use flush::{DropCause, Dropped};
 pub use moment::Moment;
+pub use record::{FlushFacts, GroupChanges};
 
 use crate::label::AlertHash;
 use crate::nflog::{DataValue, Reason};
@@ -51,7 +54,8 @@ pub struct Ledger {
     pub attempt: Option<Unconfirmed>,
     /// The last confirmed message.
     pub sent: Option<Confirmed>,
-    /// The last attempt that may have delivered a message whose firing alerts were all catch-ups.
+    /// The last attempt that may have delivered a message whose firing alerts were all catch-ups, or
+    /// whose outages have all ended since; see `Ledger::outdate_incident`.
     pub catch_up_at: Moment,
     /// When a request last ended that a different message had overtaken.
     pub stale_at: Moment,
@@ -120,7 +124,7 @@ pub enum Failure {
 pub struct Confirmed {
     /// When its attempt began.
     pub moment: Moment,
-    /// The same by the sender's clock.
+    /// The same by the sender's clock, and a millisecond more after `Confirmed::mark_revised`.
     pub at: Timestamp,
     /// The flush that it served.
     pub tick: Timestamp,
@@ -138,7 +142,8 @@ impl Ledger {
         self.rows.retain(|hash, row| row.touched > other.pruned || other.rows.contains_key(hash));
         for (hash, row) in other.rows {
             if row.touched > self.pruned || self.rows.contains_key(&hash) {
-                self.rows.entry(hash).or_default().merge(row);
+                let own = self.rows.entry(hash).or_default();
+                *own = own.merged(row);
             }
         }
 
@@ -156,6 +161,8 @@ impl Ledger {
         self.merge_streak(other.streak);
         self.fallback_cause = self.fallback_cause.take().max(other.fallback_cause);
         self.key_suffix = self.key_suffix.take().max(other.key_suffix);
+
+        self.assert_invariants();
     }
 
     /// Whether the receiver knows that the alert fires.
@@ -231,6 +238,8 @@ impl Ledger {
 
         let mut row = before;
         change(&mut row);
+        row.assert_has_grown_from(before);
+
         if row != before {
             self.rows.insert(hash, Row { touched: row.touched.max(moment), ..row });
         }
@@ -310,14 +319,16 @@ impl Row {
         }
     }
 
-    fn merge(&mut self, other: Self) {
-        self.episode = self.episode.max(other.episode);
-        self.owed = self.owed.max(other.owed);
-        self.told = self.told.max(other.told);
-        self.opened = self.opened.max(other.opened);
-        self.closed = self.closed.max(other.closed);
-        self.touched = self.touched.max(other.touched);
-        self.notified = self.notified.max(other.notified);
-        self.cleared = self.cleared.max(other.cleared);
+    fn merged(self, other: Self) -> Self {
+        Self {
+            episode: self.episode.max(other.episode),
+            owed: self.owed.max(other.owed),
+            told: self.told.max(other.told),
+            opened: self.opened.max(other.opened),
+            closed: self.closed.max(other.closed),
+            touched: self.touched.max(other.touched),
+            notified: self.notified.max(other.notified),
+            cleared: self.cleared.max(other.cleared),
+        }
     }
 }

@@ -458,7 +458,8 @@ fn merge(posted: &Times, stored: &Times, now: Timestamp) -> Times {
         }
     }
 
-    times.updated_at = now.max(time::add(stored.updated_at, Duration::from_millis(1)));
+    // The post must replace the stored alert on every node, whatever the clocks say.
+    times.updated_at = now.max(time::just_after(stored.updated_at));
     times.received_at = received_at(&times, stored, now);
     times
 }

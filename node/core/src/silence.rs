@@ -220,7 +220,7 @@ impl Silence {
 
     /// The moment of a change: later than that of the one before, whatever the clocks say.
     fn next_update(&self, now: Timestamp) -> Timestamp {
-        now.max(time::add(self.updated_at, Duration::from_millis(1)))
+        now.max(time::just_after(self.updated_at))
     }
 
     /// Whether the edit keeps the identity: its matchers are the same in the same order, and it changes nothing that has passed.

@@ -25,6 +25,12 @@ pub fn add(at: Timestamp, by: Duration) -> Timestamp {
     at.checked_add(by).unwrap_or(Timestamp::MAX)
 }
 
+/// The next time that a record can store, since records have milliseconds.
+#[must_use]
+pub fn just_after(at: Timestamp) -> Timestamp {
+    add(at, Duration::from_millis(1))
+}
+
 /// `at` - `by`, or the first moment there is.
 #[must_use]
 pub fn sub(at: Timestamp, by: Duration) -> Timestamp {

@@ -46,6 +46,8 @@ impl Ledger {
             resolved: u32::try_from(content.resolved.len()).unwrap_or(u32::MAX),
             failure: None,
         });
+
+        self.assert_invariants();
         orphan
     }
 
@@ -59,6 +61,8 @@ impl Ledger {
             attempt.failure = Some(failure);
             attempt.firing.clear();
         }
+
+        self.assert_invariants();
     }
 
     /// Records that the receiver has accepted a message.
@@ -91,6 +95,8 @@ impl Ledger {
         }
         self.merge_sent(Some(message));
         self.merge_streak(None);
+
+        self.assert_invariants();
     }
 
     /// Whether a log entry, written at `moment`, is a message that the ledger lacks.
@@ -121,7 +127,10 @@ impl Ledger {
     /// Adds what a release without ledgers stored beside the log entry of `moment`.
     pub fn import_notified(&mut self, notified: &Notified, moment: Moment) {
         self.replace_view(&notified.firing, moment);
-        self.open(&notified.unresolved, moment.previous());
+
+        // These alerts are open, but outside the incident, because only an earlier message has them.
+        let earlier_message = moment.previous();
+        self.open(&notified.unresolved, earlier_message);
     }
 
     /// A message that lists only these alerts as firing may have replaced what the receiver knew.

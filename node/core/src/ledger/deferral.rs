@@ -3,9 +3,7 @@
 //! Only the sender's memory holds the deferred mail. The ledger names that node among the data of
 //! its last message, so that the message is owed again, to all recipients, once the mail is lost.
 
-use std::time::Duration;
-
-use super::{Ledger, Moment};
+use super::{Confirmed, Ledger, Moment};
 use crate::nflog::DataValue;
 use crate::time;
 
@@ -27,8 +25,7 @@ impl Ledger {
         if let Some(sent) = &mut self.sent
             && sent.data.remove(DEFERRED_BY).is_some()
         {
-            // Of two versions of one message, a merge keeps the later.
-            sent.at = time::add(sent.at, Duration::from_millis(1));
+            sent.mark_revised();
         }
     }
 
@@ -45,5 +42,13 @@ impl Ledger {
             });
         }
         self.end_deferral();
+    }
+}
+
+impl Confirmed {
+    /// Makes this version of the message win a merge. The stored message has no revision number, so
+    /// its time serves as one.
+    fn mark_revised(&mut self) {
+        self.at = time::just_after(self.at);
     }
 }

@@ -34,4 +34,13 @@ impl Ledger {
 
         old.filter(|(_, row)| row.is_known()).map(|(hash, _)| *hash).collect()
     }
+
+    /// Makes these alerts news if the ledger knows only an earlier outage of theirs. Such a ledger
+    /// comes from a node that was away while the cluster finished and evicted the ledger. Each alert
+    /// is [known from before](Self::known_before) the eviction, and comes with its outage's start.
+    pub fn end_evicted_outages(&mut self, outages: &[(AlertHash, Timestamp)], moment: Moment) {
+        for (hash, began_at) in outages {
+            self.mark_stale(*hash, *began_at, moment);
+        }
+    }
 }

@@ -18,7 +18,7 @@ impl Ledger {
     ///
     /// Each gap comes with its alert's start. A message since then has reported the new outage, and
     /// the gap stems from a node that has returned with an old record.
-    pub fn note_gaps(
+    pub(super) fn note_gaps(
         &mut self,
         gaps: &[(AlertHash, Gap, Timestamp)],
         group: &GroupState<'_>,
@@ -54,7 +54,7 @@ impl Ledger {
     /// Outdates the incident if an earlier flush has found all its alerts held or resolved, and one
     /// of the `arriving` alerts is new. An acknowledged alert counts from its resolution.
     /// `expiries` has the ends that no source has posted.
-    pub fn note_arrivals(
+    pub(super) fn note_arrivals(
         &mut self,
         arriving: impl IntoIterator<Item = AlertHash>,
         expiries: &HashMap<AlertHash, Timestamp>,

@@ -132,7 +132,7 @@ impl Ledger {
     }
 
     /// What the receiver was told before `at` is stale, as when an acknowledgement has ended.
-    pub fn mark_stale(&mut self, hash: AlertHash, at: Timestamp, moment: Moment) {
+    pub(super) fn mark_stale(&mut self, hash: AlertHash, at: Timestamp, moment: Moment) {
         // Every node computes the same episode, so the alert is owed only once.
         let ended = Moment::at(at);
         self.update(hash, moment, |row| {
@@ -143,7 +143,7 @@ impl Ledger {
     }
 
     /// Records what a flush finds.
-    pub fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
+    pub(super) fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         if !policy.send_resolved && self.would_close_incident(group, policy) {
             self.forget_all(group, moment);
         }
@@ -185,18 +185,20 @@ impl Ledger {
         self.note_withheld(group, policy);
         self.end_idle_streak(group, policy, moment);
         self.prune(group, policy, moment);
+
+        self.assert_owes_active_alerts(group, policy);
     }
 
     /// Whether a peer has run the same flush and ended the alert's episode. Its ledger can overtake
     /// the resolution, which a third node may have accepted.
-    fn has_ended_at_tick(&self, hash: AlertHash, tick: Timestamp) -> bool {
+    pub(super) fn has_ended_at_tick(&self, hash: AlertHash, tick: Timestamp) -> bool {
         self.flushed_at == Some(tick)
             && self.rows.get(&hash).is_some_and(|row| row.episode >= Moment::at(tick))
     }
 
     /// Gives up what may no longer be sent. The caller must report the result.
     #[must_use]
-    pub fn drop_overdue(
+    pub(super) fn drop_overdue(
         &mut self,
         group: &GroupState<'_>,
         policy: &Policy,
@@ -232,7 +234,7 @@ impl Ledger {
     }
 
     /// Treats the alert as resolved without a message.
-    pub fn forget(&mut self, hash: AlertHash, moment: Moment) {
+    pub(super) fn forget(&mut self, hash: AlertHash, moment: Moment) {
         self.end_episode(hash, moment);
         self.close(hash, moment);
     }

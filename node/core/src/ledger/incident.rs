@@ -12,7 +12,7 @@ impl Ledger {
     /// Closes an incident that only muted alerts keep open, as Alertmanager does. `resolved` names
     /// the unmuted resolutions that have arrived since the previous flush. They join the incident,
     /// so that they are owed even if they were sent before, or their alerts never were.
-    pub fn close_muted_incident(
+    pub(super) fn close_muted_incident(
         &mut self,
         resolved: &[AlertHash],
         group: &GroupState<'_>,
@@ -48,7 +48,7 @@ impl Ledger {
     /// Owes the resolutions of outages that began and ended between two flushes, if the receiver
     /// has been notified of the group. Each alert comes with the start of its firing period, in
     /// which it is listed only once.
-    pub fn list_short_outages(
+    pub(super) fn list_short_outages(
         &mut self,
         outages: &[(AlertHash, Timestamp)],
         group: &GroupState<'_>,

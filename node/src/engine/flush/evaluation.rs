@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::continuity::Gap;
 use tocsin_core::firing_period;
 use tocsin_core::label::{AlertHash, Fingerprint};
+use tocsin_core::ledger::GroupChanges;
 use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{Content, MemberState, MuteCause, Status};
 use tocsin_core::time;
@@ -104,23 +104,8 @@ pub(super) struct FlushResult {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,
-    /// The hashes of the members that were active at the tick and no longer fire, each with the
-    /// time of its first post.
-    pub(super) missed: Vec<(AlertHash, Timestamp)>,
-    /// A member has fired unmuted for `group_wait`.
-    pub(super) has_waited: bool,
-    /// The hashes of members that were acknowledged, each with the end of that.
-    pub(super) unacknowledged: Vec<(AlertHash, Timestamp)>,
-    /// The hashes of members that have expired and fired anew, each with its start.
-    pub(super) gaps: Vec<(AlertHash, Gap, Timestamp)>,
-    /// The members that are held or resolved without a resolution, each with its `endsAt`.
-    pub(super) expiries: HashMap<AlertHash, Timestamp>,
-    /// Those of the `fresh_resolutions` that began to fire after the previous flush, each with the
-    /// start of its firing period.
-    pub(super) short_outages: Vec<(AlertHash, Timestamp)>,
-    /// The hashes of the group's own members that are unmuted and resolved, and that have ended or
-    /// been posted since the previous flush.
-    pub(super) fresh_resolutions: Vec<AlertHash>,
+    /// For the ledgers.
+    pub(super) changes: GroupChanges,
     /// For the timelines of the alerts.
     pub(super) observed: Vec<ObservedMember>,
     /// The time intervals that mute the group.
@@ -201,7 +186,7 @@ impl Flush {
                 hash: state.hash,
             };
             let expired_at = state.ends_at().filter(|_| !alert.times().is_resolved());
-            evaluation.found.expiries.extend(expired_at.map(|at| (state.hash, at)));
+            evaluation.found.changes.expiries.extend(expired_at.map(|at| (state.hash, at)));
 
             if moved.contains(&member.alert) && !state.is_resolved() {
                 // Other groups notify of it.
@@ -218,23 +203,25 @@ impl Flush {
                     && !mutes.awaits_resends(&alert)
                     && shared.was_active(active, route, &alert, batch.tick)
                 {
-                    evaluation.found.missed.push((hash, times.received_at));
+                    evaluation.found.changes.missed.push((hash, times.received_at));
                 }
-                evaluation.found.has_waited |= state.is_active() && times.starts_at <= waited_from;
+                evaluation.found.changes.has_waited |=
+                    state.is_active() && times.starts_at <= waited_from;
 
                 let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
-                evaluation.found.unacknowledged.extend(unacknowledged);
+                evaluation.found.changes.unacknowledged.extend(unacknowledged);
                 evaluation
                     .found
+                    .changes
                     .gaps
                     .extend(times.continuity.gap.map(|gap| (hash, gap, times.starts_at)));
 
                 let is_fresh = times.updated_at.max(times.ends_at) >= previous_tick;
                 if is_own && is_fresh && state.is_resolved() && state.mute.is_none() {
-                    evaluation.found.fresh_resolutions.push(hash);
+                    evaluation.found.changes.fresh_resolutions.push(hash);
                     if (previous_tick..times.ends_at).contains(&times.received_at) {
                         let began_at = firing_period::began_at(&times);
-                        evaluation.found.short_outages.push((hash, began_at));
+                        evaluation.found.changes.short_outages.push((hash, began_at));
                     }
                 }
 

@@ -1,10 +1,9 @@
 //! What a flush writes: ledgers, and renewals of the records that are needed.
 
 use tocsin_cluster::kind;
-use tocsin_core::group::Occasion;
 use tocsin_core::label::{AlertHash, Labels};
-use tocsin_core::ledger::Ledger;
-use tocsin_core::notification::{GroupState, MemberState, Urgency};
+use tocsin_core::ledger::{FlushFacts, Ledger};
+use tocsin_core::notification::{GroupState, Urgency};
 use tocsin_core::time;
 
 use super::{Flush, drops};
@@ -30,60 +29,21 @@ impl Flush {
             .log_query(|| self.ledger(integration), |view| view.ledger.sent.is_some());
 
         let moment = shared.next_moment();
-        // Read first: an alert counts as seen once its row has been touched.
-        let owed = self.owed_between_ticks(&view.ledger, group);
+        let facts = FlushFacts {
+            changes: &self.found.changes,
+            occasion: batch.occasion,
+            is_escalation: route.is_escalation(),
+            is_owner: self.is_owner(),
+            after_eviction: view.outages_after_eviction(&shared.tables, &batch.members),
+            resolved_elsewhere: self.resolved_elsewhere(integration, &view.ledger),
+        };
 
-        view.end_evicted_outages(&shared.tables, &batch.members, moment);
-        view.ledger.note_gaps(&self.found.gaps, group, &policy, moment);
-        for (hash, at) in &self.found.unacknowledged {
-            view.ledger.mark_stale(*hash, *at, moment);
-        }
-        for hash in self.resolved_elsewhere(integration, &view.ledger) {
-            view.ledger.forget(hash, moment);
-        }
-
-        let is_arriving = |member: &&MemberState| !group.is_resumed && member.is_active();
-        let arriving = group.members.iter().filter(is_arriving).map(|member| member.hash);
-        let resumed = owed.iter().copied().filter(|_| group.is_resumed);
-        view.ledger.note_arrivals(arriving.chain(resumed), &self.found.expiries, group, &policy);
-
-        if !policy.is_fallback {
-            for hash in owed {
-                view.ledger.owe(hash, moment);
-            }
-        }
-        if !group.is_resumed && !route.is_escalation() {
-            view.ledger.list_short_outages(&self.found.short_outages, group, &policy, moment);
-        }
-        if !group.is_resumed {
-            view.ledger.close_muted_incident(&self.found.fresh_resolutions, group, &policy, moment);
-            view.ledger.flush(group, &policy, moment);
-        }
-        // Only one node drops, so that each drop is reported once.
-        if !group.is_resumed && self.is_owner() {
-            let dropped = view.ledger.drop_overdue(group, &policy, moment);
-            drops::report(shared, &view.key, dropped, |hash| self.labels_of(hash));
-        }
+        let dropped = view.ledger.record(&facts, group, &policy, moment);
+        drops::report(shared, &view.key, dropped, |hash| self.labels_of(hash));
         view.save(shared, route);
 
         let urgency = view.ledger.due(group, &policy).map(|content| content.urgency);
         (view.ledger, urgency)
-    }
-
-    /// The alerts that are owed although no flush has found them active.
-    fn owed_between_ticks(&self, ledger: &Ledger, group: &GroupState<'_>) -> Vec<AlertHash> {
-        match self.batch.occasion {
-            Occasion::Tick => {
-                let missed = self.found.missed.iter();
-                let unseen = missed.filter(|(hash, since)| !ledger.has_seen(*hash, *since));
-                unseen.map(|(hash, _)| *hash).collect()
-            }
-            Occasion::Join if ledger.sent.is_some() => Vec::new(),
-            // Alertmanager notifies these at once when it loads a configuration.
-            Occasion::Load | Occasion::Join => {
-                group.hashes(|member| self.found.has_waited && member.is_active())
-            }
-        }
     }
 
     fn labels_of(&self, hash: AlertHash) -> Option<Labels> {

@@ -115,7 +115,8 @@ impl Shared {
             for integration in active.own_integrations(&route.receiver) {
                 let mut view = LedgerView::read(&self.tables, active, &key, integration);
                 let moment = self.next_moment();
-                view.end_evicted_outages(&self.tables, &owed, moment);
+                let outages = view.outages_after_eviction(&self.tables, &owed);
+                view.ledger.end_evicted_outages(&outages, moment);
                 alerts.iter().for_each(|(_, debt)| owe(&mut view.ledger, *debt, moment));
                 view.save(self, route);
             }

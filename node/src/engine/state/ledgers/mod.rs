@@ -9,6 +9,7 @@ mod missed_outages;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use jiff::Timestamp;
 use tocsin_cluster::{Stamp, Writer};
 use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::{Ledger, Moment};
@@ -70,18 +71,17 @@ impl LedgerView {
         Self { ledger, key, has_moved, stored, addressee: Arc::clone(own), foreign_attempt }
     }
 
-    /// Makes these alerts news if the ledger knows only an earlier outage of theirs. Such a ledger
-    /// comes from a node that was away while the cluster finished and evicted the ledger.
-    pub(in crate::engine) fn end_evicted_outages(
-        &mut self,
+    /// The argument of [`Ledger::end_evicted_outages`] for these alerts.
+    pub(in crate::engine) fn outages_after_eviction(
+        &self,
         tables: &Tables,
         alerts: &[Fingerprint],
-        moment: Moment,
-    ) {
+    ) -> Vec<(AlertHash, Timestamp)> {
         let horizon = tables.evictions.horizon(Evictable::PastGroups);
-        let known = horizon.map(|at| self.ledger.known_before(at)).unwrap_or_default();
+        let known = horizon.map_or_default(|at| self.ledger.known_before(at));
+        let mut outages = Vec::new();
         if known.is_empty() {
-            return;
+            return outages;
         }
 
         tables.alerts.each(alerts, |alert| {
@@ -89,13 +89,10 @@ impl LedgerView {
             if known.binary_search(&hash).is_ok() {
                 // After a migration, an outage is older than its first post.
                 let times = alert.times();
-                self.ledger.mark_stale(
-                    hash,
-                    firing_period::began_at(&times).min(times.starts_at),
-                    moment,
-                );
+                outages.push((hash, firing_period::began_at(&times).min(times.starts_at)));
             }
         });
+        outages
     }
 
     /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt

@@ -44,7 +44,8 @@ impl Fill {
         let count = self.entries.saturating_sub(self.room / 4 * 3).min(finished.len());
         let last = count.checked_sub(1).filter(|_| count > self.room / 16)?;
 
-        Some(time::add(*finished.select_nth_unstable(last).1, Duration::from_millis(1)))
+        let (_, last_evicted, _) = finished.select_nth_unstable(last);
+        Some(time::just_after(*last_evicted))
     }
 }
 
