@@ -38,7 +38,7 @@ pub(in crate::engine) struct ActiveIntegration {
     /// See [`Integration::endpoint`].
     pub(in crate::engine) endpoint: u64,
     /// Names its request slots. It stays the same when integrations are reordered.
-    pub(in crate::engine) lane: u64,
+    pub(in crate::engine) slots_key: u64,
     pub(in crate::engine) queue: Arc<LineQueue>,
 }
 
@@ -104,7 +104,7 @@ impl ActiveIntegration {
         }
 
         // A service that limits concurrent requests counts them by the sender's address.
-        let lane = match notifier.requests_max() {
+        let slots_key = match notifier.requests_max() {
             Some(_) => xxh3_64_with_seed(notifier.kind().as_bytes(), 0),
             None => xxh3_64_with_seed(receiver.name.as_bytes(), destination),
         };
@@ -122,7 +122,7 @@ impl ActiveIntegration {
             send_resolved: notifier.send_resolved(),
             addressee: Arc::new(addressee),
             endpoint: integration.endpoint,
-            lane,
+            slots_key,
             queue: Arc::default(),
             notifier: Arc::new(notifier),
         })

@@ -16,9 +16,9 @@ use tracing::{error, warn};
 
 use super::claim::{Permission, turns};
 use super::fallback::Watch;
-use super::lane::Slot;
 use super::overdue::ResponseTimes;
 use super::record::RecordedAttempt;
+use super::slots::Slot;
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
@@ -217,7 +217,8 @@ impl AttemptTask {
         let is_large = bytes > SMALL_GROUP_MAX_BYTES;
         let mut memory = None;
         if is_large {
-            memory = Box::pin(flush.shared.messages.reserve(self.integration().lane, bytes)).await;
+            memory =
+                Box::pin(flush.shared.messages.reserve(self.integration().slots_key, bytes)).await;
             if memory.is_none() {
                 return AttemptOutcome::NotPermitted;
             }

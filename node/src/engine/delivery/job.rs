@@ -17,11 +17,11 @@ use super::attempt::{
 };
 use super::claim::turns;
 use super::fallback::{Stall, Watch, has_fallback, record_stall, time_to_deadline};
-use super::lane::Slot;
 use super::order::Class;
 use super::overdue::{OVERDUE_MIN, ResponseTimes};
 use super::progress::{Next, Position, Progress, Retryable, Standing};
 use super::retry::GiveUp;
+use super::slots::Slot;
 use super::tally::Tally;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::{Flush, GroupContent};
@@ -123,8 +123,8 @@ impl Job {
         self.progress.take_turn(class, Standing { is_owner: rank.is_owner(), position }, now)
     }
 
-    pub(super) fn lane(&self) -> u64 {
-        self.integration().lane
+    pub(super) fn slots_key(&self) -> u64 {
+        self.integration().slots_key
     }
 
     pub(super) fn group_key(&self) -> &Arc<str> {
@@ -216,9 +216,9 @@ impl Job {
                 }
 
                 let destination = self.tally.series.as_ref().and_then(|one| one.destination());
-                let lane = self.lane();
+                let slots_key = self.slots_key();
 
-                let failure = Retryable { error, shape, urgency, backoff, lane, destination };
+                let failure = Retryable { error, shape, urgency, backoff, slots_key, destination };
                 let next = self.progress.retry(&failure, now);
                 if has_new_flush {
                     self.tally.count_overdue(&self.flush, self.index, now);

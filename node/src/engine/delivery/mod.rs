@@ -9,13 +9,13 @@ mod claim;
 mod fallback;
 mod gates;
 mod job;
-mod lane;
 mod order;
 mod overdue;
 mod progress;
 mod record;
 mod retry;
 mod share;
+mod slots;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -40,10 +40,10 @@ use crate::engine::state::losses::LossKind;
 use attempt::AttemptReport;
 use gates::{GateKey, Gates, Ticket};
 use job::Job;
-use lane::{RequestLane, Slot};
 use order::{Class, Order, Place};
 use progress::Next;
 use share::{AttemptShare, Room};
+use slots::{RequestSlots, Slot};
 
 /// Deliveries that resume before the loop takes another event.
 const RESUMED_MAX: usize = 64;
@@ -68,7 +68,7 @@ pub(super) struct Deliveries {
     rows: BTreeMap<DeliveryId, Box<Delivery>>,
     /// The ends of all waits.
     timers: BTreeSet<(Instant, DeliveryId)>,
-    lanes: BTreeMap<u64, RequestLane>,
+    slots: BTreeMap<u64, RequestSlots>,
     memory: AttemptShare,
     /// The integrations that have found even the reserve full, in the order of their turns.
     awaiting_memory: VecDeque<u64>,
@@ -104,7 +104,7 @@ enum Stage {
 pub(super) enum Finished {
     Attempt {
         id: DeliveryId,
-        lane: u64,
+        slots_key: u64,
         slot: Arc<Slot>,
         message_bytes: usize,
         report: AttemptReport,
@@ -118,7 +118,7 @@ impl Deliveries {
         Self {
             rows: BTreeMap::new(),
             timers: BTreeSet::new(),
-            lanes: BTreeMap::new(),
+            slots: BTreeMap::new(),
             memory: AttemptShare::new(memory),
             awaiting_memory: VecDeque::new(),
             gates: Gates::default(),
@@ -200,7 +200,7 @@ impl Deliveries {
             delivery.job.record_rate_limit();
         }
         if is_due && !matches!(stage, Stage::Waiting { .. }) && delivery.job.has_fallback() {
-            self.lanes.entry(delivery.job.lane()).or_default().held_up.insert(id);
+            self.slots.entry(delivery.job.slots_key()).or_default().held_up.insert(id);
         }
         match stage {
             Stage::Waiting { .. } => self.wake(id, Instant::now()),
@@ -249,17 +249,17 @@ impl Deliveries {
         self.timers.clear();
         self.gates = Gates::default();
 
-        let configured = BTreeSet::from_iter(active.all_integrations().map(|one| one.lane));
-        self.lanes.retain(|key, lane| {
-            lane.queue = Order::default();
-            lane.held_up.clear();
-            !lane.is_idle() || configured.contains(key)
+        let configured = BTreeSet::from_iter(active.all_integrations().map(|one| one.slots_key));
+        self.slots.retain(|key, slots| {
+            slots.queue = Order::default();
+            slots.held_up.clear();
+            !slots.is_idle() || configured.contains(key)
         });
     }
 
     /// Starts the deliveries whose route's requests have become overdue, or that have memory now.
     pub(super) fn fill_extra_slots(&mut self) {
-        let crowded = self.lanes.iter().filter(|(_, lane)| !lane.queue.is_empty());
+        let crowded = self.slots.iter().filter(|(_, slots)| !slots.queue.is_empty());
 
         for key in Vec::from_iter(crowded.map(|(key, _)| *key)) {
             self.fill_slots(key, 0);
@@ -269,14 +269,14 @@ impl Deliveries {
     /// Lets the fallbacks know of messages that wait for an integration which does not respond.
     pub(super) fn record_stalls(&mut self, fallback_after: Duration) {
         let patience = slow_request_limit(fallback_after);
-        for lane in self.lanes.values_mut() {
-            debug_assert!(lane.held_up.iter().all(|id| self.rows.contains_key(id)));
+        for slots in self.slots.values_mut() {
+            debug_assert!(slots.held_up.iter().all(|id| self.rows.contains_key(id)));
 
-            let Some(since) = lane.silent_since.filter(|at| at.elapsed() >= patience) else {
+            let Some(since) = slots.silent_since.filter(|at| at.elapsed() >= patience) else {
                 continue;
             };
 
-            let held_up = std::iter::from_fn(|| lane.held_up.pop_first()).take(STALLS_MAX);
+            let held_up = std::iter::from_fn(|| slots.held_up.pop_first()).take(STALLS_MAX);
             for delivery in held_up.filter_map(|id| self.rows.get(&id)) {
                 delivery.job.record_stall(since, Instant::now());
             }
@@ -311,7 +311,7 @@ impl Deliveries {
                 ticket.into_iter().for_each(|ticket| self.gates.leave(ticket));
             }
             Stage::Queued(place) => {
-                self.lanes.entry(delivery.job.lane()).or_default().queue.remove(place);
+                self.slots.entry(delivery.job.slots_key()).or_default().queue.remove(place);
             }
             Stage::Running => {}
         }
@@ -344,9 +344,9 @@ impl Deliveries {
 
     pub(super) fn conclude(&mut self, task: Finished) {
         match task {
-            Finished::Attempt { id, lane, slot, message_bytes, report } => {
+            Finished::Attempt { id, slots_key, slot, message_bytes, report } => {
                 self.release_memory(message_bytes);
-                self.conclude_attempt(id, lane, &slot, report);
+                self.conclude_attempt(id, slots_key, &slot, report);
             }
             Finished::Evaluation { id, flush, group } => {
                 self.conclude_evaluation(id, &flush, group);
@@ -385,15 +385,15 @@ impl Deliveries {
     fn conclude_attempt(
         &mut self,
         id: DeliveryId,
-        lane: u64,
+        slots_key: u64,
         slot: &Arc<Slot>,
         report: AttemptReport,
     ) {
         let is_answered = report.is_answered();
-        if let Some(lane) = self.lanes.get_mut(&lane) {
-            lane.finish(id, slot);
+        if let Some(slots) = self.slots.get_mut(&slots_key) {
+            slots.finish(id, slot);
             if is_answered {
-                lane.silent_since = None;
+                slots.silent_since = None;
             }
         }
 
@@ -408,7 +408,7 @@ impl Deliveries {
                 self.peer_progressed(Some(group), Duration::ZERO);
             }
         }
-        self.fill_slots(lane, if is_answered { STARTS_PER_RESPONSE } else { 0 });
+        self.fill_slots(slots_key, if is_answered { STARTS_PER_RESPONSE } else { 0 });
     }
 
     /// Gives the memory of an attempt to the integrations that have waited longest.
@@ -418,7 +418,7 @@ impl Deliveries {
         while self.memory.room(false) != Room::Nothing
             && let Some(key) = self.awaiting_memory.pop_front()
         {
-            self.lanes.entry(key).and_modify(|lane| lane.awaits_memory = false);
+            self.slots.entry(key).and_modify(|slots| slots.awaits_memory = false);
             self.fill_slots(key, 0);
         }
     }
@@ -463,19 +463,19 @@ impl Deliveries {
                 return self.evaluate(id);
             }
             Next::End => {
-                if let Some(lane) = self.lanes.get_mut(&delivery.job.lane()) {
-                    lane.held_up.remove(&id);
+                if let Some(slots) = self.slots.get_mut(&delivery.job.slots_key()) {
+                    slots.held_up.remove(&id);
                 }
 
                 delivery.job.end();
                 self.rows.remove(&id);
             }
             Next::Wait(until) => {
-                if let Some(lane) = self.lanes.get_mut(&delivery.job.lane())
+                if let Some(slots) = self.slots.get_mut(&delivery.job.slots_key())
                     && delivery.job.has_fallback()
-                    && lane.has_attempt_for(delivery.job.group_key())
+                    && slots.has_attempt_for(delivery.job.group_key())
                 {
-                    lane.held_up.insert(id);
+                    slots.held_up.insert(id);
                 }
                 self.wait(id, until, None);
             }
@@ -526,12 +526,12 @@ impl Deliveries {
         };
         *stage = Stage::Queued(place);
 
-        let key = job.lane();
-        let lane = self.lanes.entry(key).or_default();
-        lane.service_max = job.requests_max();
-        lane.queue.insert(place, id);
-        if (lane.is_full() || self.memory.room(false) != Room::Any) && job.has_fallback() {
-            lane.held_up.insert(id);
+        let key = job.slots_key();
+        let slots = self.slots.entry(key).or_default();
+        slots.service_max = job.requests_max();
+        slots.queue.insert(place, id);
+        if (slots.is_full() || self.memory.room(false) != Room::Any) && job.has_fallback() {
+            slots.held_up.insert(id);
         }
 
         self.fill_slots(key, 0);
@@ -551,28 +551,29 @@ impl Deliveries {
 
     /// The first `earned` attempts follow a response; see [`AttemptShare::room`].
     fn fill_slots(&mut self, key: u64, mut earned: usize) {
-        let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while let Some((place, id)) = lane.pop_next(self.memory.room(earned > 0)) {
+        let Some(slots) = self.slots.get_mut(&key) else { return };
+        while let Some((place, id)) = slots.pop_next(self.memory.room(earned > 0)) {
             let Some(delivery) = self.rows.get_mut(&id) else { continue };
-            let slot = lane.start(place.route, Arc::clone(delivery.job.group_key()));
+            let slot = slots.start(place.route, Arc::clone(delivery.job.group_key()));
             earned = earned.saturating_sub(1);
 
             delivery.stage = Stage::Running;
-            let attempt = delivery.job.attempt(Arc::clone(&lane.response_times), Arc::clone(&slot));
+            let attempt =
+                delivery.job.attempt(Arc::clone(&slots.response_times), Arc::clone(&slot));
             let message_bytes = attempt.small_message_bytes();
             self.memory.add(message_bytes);
             self.tasks.spawn(async move {
                 let report = attempt.run().await;
-                Finished::Attempt { id, lane: key, slot, message_bytes, report }
+                Finished::Attempt { id, slots_key: key, slot, message_bytes, report }
             });
         }
 
-        let lacks_memory = self.memory.room(false) == Room::Nothing && !lane.queue.is_empty();
-        if lacks_memory && !std::mem::replace(&mut lane.awaits_memory, true) {
+        let lacks_memory = self.memory.room(false) == Room::Nothing && !slots.queue.is_empty();
+        if lacks_memory && !std::mem::replace(&mut slots.awaits_memory, true) {
             self.awaiting_memory.push_back(key);
         }
 
-        let silent_since = lane.silent_since.unwrap_or_else(Instant::now);
-        lane.silent_since = (!lane.is_idle()).then_some(silent_since);
+        let silent_since = slots.silent_since.unwrap_or_else(Instant::now);
+        slots.silent_since = (!slots.is_idle()).then_some(silent_since);
     }
 }

@@ -66,7 +66,7 @@ pub(super) struct Retryable<'a> {
     pub(super) urgency: Urgency,
     pub(super) backoff: Duration,
     /// The integration's request slots.
-    pub(super) lane: u64,
+    pub(super) slots_key: u64,
     /// What the service counts requests by, if it has said so.
     pub(super) destination: Option<u64>,
 }
@@ -220,7 +220,7 @@ impl Progress {
     }
 
     pub(super) fn retry(&mut self, failure: &Retryable<'_>, now: Instant) -> Next {
-        let Retryable { error, shape, urgency, backoff, lane, destination } = *failure;
+        let Retryable { error, shape, urgency, backoff, slots_key, destination } = *failure;
         self.blame_content(error, shape);
 
         if error.reason() == FailureReason::RateLimited {
@@ -228,7 +228,7 @@ impl Progress {
             let asked = Some(error.retry_after().min(WAIT_MAX)).filter(|wait| !wait.is_zero());
 
             self.not_before = now + asked.unwrap_or(backoff.clamp(least, most));
-            self.limited_destination = Some(destination.unwrap_or(lane));
+            self.limited_destination = Some(destination.unwrap_or(slots_key));
             // The message may have changed during the request.
             return Next::Review;
         }
@@ -242,7 +242,7 @@ impl Progress {
         let address = error.unreachable();
         Next::Retry {
             class: self.class_of(shape, urgency),
-            downtime: xxh3_64_with_seed(address.unwrap_or_default().as_bytes(), lane),
+            downtime: xxh3_64_with_seed(address.unwrap_or_default().as_bytes(), slots_key),
             at: self.not_before.max(now + backoff),
             is_unreachable: address.is_some(),
         }

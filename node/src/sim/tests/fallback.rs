@@ -244,7 +244,7 @@ fn a_restart_does_not_delay_the_fallback_of_a_request_in_an_extra_slot() {
     check_storm(scenario, 1, 90);
 }
 
-/// In a debug build, the engine asserts that a lane has forgotten the deliveries that have ended.
+/// In a debug build, the engine asserts that request slots have forgotten the deliveries that have ended.
 #[test]
 fn messages_that_are_silenced_in_the_queue_start_no_fallback() {
     let mut scenario = firing(1, 100, 10 * SECOND);

@@ -35,8 +35,14 @@ fn status(code: u16, retry_after_s: u64) -> SendError {
 
 fn retry(progress: &mut Progress, error: &SendError, shape: Shape, now: Instant) -> Next {
     let backoff = seconds(2);
-    let failure =
-        Retryable { error, shape, urgency: Urgency::News, backoff, lane: 7, destination: None };
+    let failure = Retryable {
+        error,
+        shape,
+        urgency: Urgency::News,
+        backoff,
+        slots_key: 7,
+        destination: None,
+    };
 
     progress.note_request();
     progress.retry(&failure, now)

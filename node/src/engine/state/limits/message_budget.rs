@@ -24,11 +24,11 @@ pub(in crate::engine) struct MessageBudget {
 /// The memory of one message, until it is dropped.
 pub(in crate::engine) struct MessagePermit<'a> {
     budget: &'a MessageBudget,
-    lane: LaneConsumer,
+    consumer: IntegrationConsumer,
     bytes: usize,
 }
 
-struct LaneConsumer(u64);
+struct IntegrationConsumer(u64);
 
 impl MessageBudget {
     pub(in crate::engine::state) fn new(bytes: usize, charge_max_bytes: usize) -> Self {
@@ -42,17 +42,17 @@ impl MessageBudget {
         }
     }
 
-    /// Waits for room for a message of the integration with this lane.
+    /// Waits for room for a message of the integration whose request slots have this key.
     pub(in crate::engine) async fn reserve(
         &self,
-        lane: u64,
+        slots_key: u64,
         bytes: usize,
     ) -> Option<MessagePermit<'_>> {
         let bytes = bytes.min(self.charge_max_bytes);
         let wait = async {
             loop {
                 let released = self.released.notified();
-                match self.try_reserve(LaneConsumer(lane), bytes) {
+                match self.try_reserve(IntegrationConsumer(slots_key), bytes) {
                     Some(permit) => return permit,
                     None => released.await,
                 }
@@ -60,40 +60,45 @@ impl MessageBudget {
         };
 
         let permit = tokio::time::timeout(QUEUE_TIMEOUT, wait).await;
-        permit.ok().or_else(|| self.exceed(LaneConsumer(lane), bytes))
+        permit.ok().or_else(|| self.exceed(IntegrationConsumer(slots_key), bytes))
     }
 
     /// Hanging requests must not block other integrations. One message at a time may exceed the
     /// budget: those that hold it have been rendered by now, which needs the most memory.
-    fn exceed(&self, lane: LaneConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
+    fn exceed(&self, consumer: IntegrationConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
         let mut quota = self.quota.lock();
         let mut exceeded_at = self.exceeded_at.lock();
-        if !quota.is_small(&lane) || exceeded_at.is_some_and(|at| at.elapsed() < QUEUE_TIMEOUT) {
+        if !quota.is_small(&consumer) || exceeded_at.is_some_and(|at| at.elapsed() < QUEUE_TIMEOUT)
+        {
             return None;
         }
 
         *exceeded_at = Some(Instant::now());
-        quota.add(&lane, bytes);
-        Some(MessagePermit { budget: self, lane, bytes })
+        quota.add(&consumer, bytes);
+        Some(MessagePermit { budget: self, consumer, bytes })
     }
 
-    fn try_reserve(&self, lane: LaneConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
+    fn try_reserve(
+        &self,
+        consumer: IntegrationConsumer,
+        bytes: usize,
+    ) -> Option<MessagePermit<'_>> {
         let mut quota = self.quota.lock();
-        quota.admits(&lane, bytes).then(|| {
-            quota.add(&lane, bytes);
-            MessagePermit { budget: self, lane, bytes }
+        quota.admits(&consumer, bytes).then(|| {
+            quota.add(&consumer, bytes);
+            MessagePermit { budget: self, consumer, bytes }
         })
     }
 }
 
 impl Drop for MessagePermit<'_> {
     fn drop(&mut self) {
-        self.budget.quota.lock().remove(&self.lane, self.bytes);
+        self.budget.quota.lock().remove(&self.consumer, self.bytes);
         self.budget.released.notify_waiters();
     }
 }
 
-impl Consumer for LaneConsumer {
+impl Consumer for IntegrationConsumer {
     fn id(&self) -> u64 {
         self.0
     }

@@ -35,13 +35,13 @@ impl Slot {
 }
 
 #[derive(Default)]
-pub(super) struct RequestLane {
+pub(super) struct RequestSlots {
     pub(super) queue: Order<DeliveryId>,
     /// The service's own limit of concurrent requests, if it has one.
     pub(super) service_max: Option<usize>,
     /// Since when requests have been under way without any response.
     pub(super) silent_since: Option<Instant>,
-    /// Deliveries with a fallback whose latest message has met a full lane or waits for an earlier
+    /// Deliveries with a fallback whose latest message has found no free slot or waits for an earlier
     /// request, until their own request ends.
     pub(super) held_up: BTreeSet<DeliveryId>,
     pub(super) response_times: Arc<ResponseTimes>,
@@ -52,7 +52,7 @@ pub(super) struct RequestLane {
     running_by_route: BTreeMap<RouteIndex, Vec<Arc<Slot>>>,
 }
 
-impl RequestLane {
+impl RequestSlots {
     pub(super) fn is_idle(&self) -> bool {
         self.running == 0
     }
@@ -120,17 +120,17 @@ mod tests {
             (None, Room::Reserve, 1),
             (None, Room::Nothing, 0),
         ] {
-            let mut lane = RequestLane { service_max, ..RequestLane::default() };
+            let mut slots = RequestSlots { service_max, ..RequestSlots::default() };
             for number in 0..1_000 {
                 let place =
                     Place { class: Class::Due(Urgency::News), route: RouteIndex(0), number };
-                lane.queue.insert(place, (GroupId(number), 0));
+                slots.queue.insert(place, (GroupId(number), 0));
             }
 
-            while let Some((place, _)) = lane.pop_next(room) {
-                lane.start(place.route, "group".into()).mark_overdue();
+            while let Some((place, _)) = slots.pop_next(room) {
+                slots.start(place.route, "group".into()).mark_overdue();
             }
-            assert_eq!(lane.running, expected);
+            assert_eq!(slots.running, expected);
         }
     }
 }
