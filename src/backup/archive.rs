@@ -57,7 +57,7 @@ impl Backup {
             (kind::ALERT, "alerts, firing or resolved"),
             (kind::SILENCE, "silences and acknowledgements, active or expired"),
             (kind::LOG, "notification log entries"),
-            (kind::HISTORY, "notification histories"),
+            (kind::ATTEMPTS, "notification histories"),
             (kind::TIMELINE, "alert histories"),
             (kind::HEARTBEAT, "heartbeat sources"),
         ];

@@ -3,6 +3,7 @@
 //! Functions that depend on the time take `now` as an argument. Time zones and random identifiers come from the caller.
 
 pub mod alert;
+pub mod attempts;
 pub mod consumer;
 pub mod continuity;
 pub mod csv;
@@ -10,7 +11,6 @@ pub mod fallback;
 pub mod firing_period;
 pub mod group;
 pub mod heartbeat;
-pub mod history;
 pub mod inhibit;
 pub mod interval;
 pub mod label;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::alert::Times;
-use crate::history::cut;
+use crate::attempts::cut;
 use crate::report::{Days, Tally};
 use crate::silence::Silence;
 use crate::time;

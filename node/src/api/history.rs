@@ -3,7 +3,7 @@
 
 use http::{HeaderValue, Response, header};
 use jiff::Timestamp;
-use tocsin_core::history::{Attempt, History, Outcome};
+use tocsin_core::attempts::{Attempt, Attempts, Outcome};
 use tocsin_core::label::Labels;
 use tocsin_core::log_key::LogKey;
 use tocsin_core::report::{ReportRow, Tally};
@@ -24,13 +24,13 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let engine = app.engine.clone();
 
-    Ok(slow_array(engine.history().sorted_keys(), move |out, key| {
+    Ok(slow_array(engine.attempts().sorted_keys(), move |out, key| {
         let passes = |parts: &LogKey<'_>| wanted.iter().all(|one| one.filters(&parts.labels));
 
         if let Some(parts) = LogKey::read(&key).filter(passes)
-            && let Some(history) = engine.history().by_text(&key)
+            && let Some(attempts) = engine.attempts().by_text(&key)
         {
-            push_value(out, &attempts(&parts, &history));
+            push_value(out, &group_attempts(&parts, &attempts));
         }
     }))
 }
@@ -164,11 +164,11 @@ fn kind(kind: &EventKind) -> (shapes::EventKind, Option<shapes::MessageEvent>) {
     }
 }
 
-fn attempts(parts: &LogKey<'_>, history: &History) -> shapes::History {
-    shapes::History {
-        attempts: history.iter().map(attempt).collect(),
-        dropped: history.dropped(),
-        failing_since: history.failing_since().map(Into::into),
+fn group_attempts(parts: &LogKey<'_>, attempts: &Attempts) -> shapes::GroupAttempts {
+    shapes::GroupAttempts {
+        attempts: attempts.iter().map(attempt).collect(),
+        dropped: attempts.dropped(),
+        failing_since: attempts.failing_since().map(Into::into),
         group_key: parts.group_key.to_owned(),
         index: parts.index,
         integration: parts.integration.to_owned(),

@@ -67,7 +67,7 @@ pub(crate) use state::losses::{Loss, LossKind};
 pub(crate) use state::mute::Mute;
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
-pub use tables::history::{Failing, HistoryTable};
+pub use tables::attempts::{AttemptTable, Failing};
 pub use tables::nflog::{LogTable, Logged};
 pub use tables::pairs::Iter as PairIter;
 pub use tables::reloads::NodeReload;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tocsin_core::attempts::{Attempt, Outcome};
 use tocsin_core::fallback::is_fallback;
-use tocsin_core::history::{Attempt, Outcome};
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::{Reason, integration_name};
 use tocsin_service::host;
 
 use super::active::integration::ActiveIntegration;
 use super::state::Shared;
-use super::tables::history::TEST_GROUP;
+use super::tables::attempts::TEST_GROUP;
 use crate::access::Actor;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
@@ -90,7 +90,7 @@ fn record_success(shared: &Shared, integration: &ActiveIntegration) {
     };
 
     let key = integration.addressee.entry_key(TEST_GROUP);
-    shared.cluster.put(|writer| shared.tables.history.write(writer, &key, attempt));
+    shared.cluster.put(|writer| shared.tables.attempts.write(writer, &key, attempt));
 }
 
 fn alert(shared: &Shared, receiver: &str) -> Alert {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashSet;
-use tocsin_core::history::{CUT_MARK, OUTCOME_UNKNOWN};
+use tocsin_core::attempts::{CUT_MARK, OUTCOME_UNKNOWN};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
 use tocsin_service::health::{Code, DeliveryCounts, FailingReceiver, Finding, listed};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use tocsin_core::history::CUT_MARK;
+use tocsin_core::attempts::CUT_MARK;
 use tocsin_core::time;
 use tocsin_core::timeline::{EndCause, MISSED, MutedBy};
 

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use tocsin_core::history::cut;
+use tocsin_core::attempts::cut;
 
 /// The annotations that are searched, the most specific first.
 const TEXTS: [&str; 4] = ["description", "message", "summary", "title"];

@@ -188,7 +188,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::ALERT => "alert".into(),
         kind::SILENCE => "silence".into(),
         kind::LOG => "log".into(),
-        kind::HISTORY => "history".into(),
+        kind::ATTEMPTS => "history".into(),
         kind::TIMELINE => "life".into(),
         kind::NOTIFIED => "notified".into(),
         kind::SILENCE_LIST => "silence_list".into(),

@@ -15,9 +15,9 @@ use tocsin_node::shapes::{Alert, Group, Silence, Upcoming};
 use tocsin_service::duration::format_duration;
 
 use super::acknowledged::is_acknowledgement;
+use super::attempts::AttemptsByGroup;
 use super::deliveries::Deliveries;
 use super::double::Doubles;
-use super::history::Histories;
 use super::index::indexed;
 use super::missed_route::MissedRoutes;
 use super::near_miss::near_misses;
@@ -65,7 +65,7 @@ pub(in crate::amtool) async fn run(
     let groups: Vec<Group> = client.read("/alerts/groups", &filters).await?;
     let sources = Sources::find(&client, &config.inhibit, &alerts, NEAR_MISSES_MAX).await?;
     let labels = |alert: &Alert| alert.labels.iter().collect::<Labels>();
-    let histories = Histories::ask(&client, &group_labels(&alerts, &config.routes)).await?;
+    let attempts = AttemptsByGroup::ask(&client, &group_labels(&alerts, &config.routes)).await?;
     let upcoming: Vec<Upcoming> =
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
     let deliveries = Deliveries::find(&client, &filters).await?;
@@ -84,7 +84,7 @@ pub(in crate::amtool) async fn run(
             text.push('\n');
         }
         text.push_str(&head(alert, &deliveries, context));
-        text.push_str(&paths(alert, &config, (&deliveries, &histories, &timelines), context));
+        text.push_str(&paths(alert, &config, (&deliveries, &attempts, &timelines), context));
         text.push_str(&skipped_parent::lines(&config, &labels(alert)));
         text.push_str(&held(members.get(&*alert.fingerprint).map_or(&[], Vec::as_slice)));
         text.push_str(&hindrances(alert, &sources, &client, context).await);
@@ -115,7 +115,7 @@ pub(in crate::amtool) async fn run(
         );
     }
     text.push_str(&label_advice);
-    if !histories.is_known() {
+    if !attempts.is_known() {
         text.push_str("\nThis server keeps no history of its notifications; Tocsin's nodes do.\n");
     }
     context.console.print(&text)
@@ -147,7 +147,7 @@ fn head(alert: &Alert, deliveries: &Deliveries, context: &Context<'_>) -> String
 fn paths(
     alert: &Alert,
     config: &Config,
-    (deliveries, histories, timelines): (&Deliveries, &Histories, &Timelines),
+    (deliveries, attempts, timelines): (&Deliveries, &AttemptsByGroup, &Timelines),
     context: &Context<'_>,
 ) -> String {
     let labels: Labels = alert.labels.iter().collect();
@@ -177,7 +177,7 @@ fn paths(
             continue;
         }
 
-        text.push_str(&histories.lines(&group_key, &route.receiver, context));
+        text.push_str(&attempts.lines(&group_key, &route.receiver, context));
         let happened = timelines.lines(alert, (&group_key, &route.receiver), context);
         if !happened.is_empty() {
             text.push_str("  what happened to this alert:\n");

@@ -18,7 +18,7 @@ pub mod kind {
     /// The notification log; key: group key and receiver key as upstream.
     pub const LOG: Kind = 3;
     /// The last attempts of a notification; key as the log's.
-    pub const HISTORY: Kind = 4;
+    pub const ATTEMPTS: Kind = 4;
     /// The timelines of alerts; key: the fingerprint, then a hash of group key and receiver, 8
     /// bytes each, big-endian.
     pub const TIMELINE: Kind = 5;

@@ -8,7 +8,7 @@ use super::{Moment, Pairs, is_default};
 /// The notifications of one integration for one group, of `GET /history`.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct History {
+pub struct GroupAttempts {
     pub attempts: Vec<Attempt>,
     /// Attempts after the first ones that are no longer kept.
     #[serde(default, skip_serializing_if = "is_default")]

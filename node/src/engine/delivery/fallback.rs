@@ -211,7 +211,7 @@ fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak
     let shared = &flush.shared;
     let view = shared.cluster.view();
     let nodes = view.notifying().map(|member| member.name.as_str());
-    let latest = shared.tables.history.latest_of(&integration.addressee).unwrap_or_default();
+    let latest = shared.tables.attempts.latest_of(&integration.addressee).unwrap_or_default();
     streak.falls_back_at(shared.options.notify_fallback_after, nodes, latest.sent)
 }
 

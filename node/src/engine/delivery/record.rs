@@ -7,7 +7,7 @@ use std::time::Duration;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::Durability;
-use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
+use tocsin_core::attempts::{self, OUTCOME_UNKNOWN, Outcome};
 use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::{
     Confirmed, DEFERRED_BY, Failure, Ledger, Moment, PendingAlert, Streak, Unconfirmed,
@@ -115,7 +115,7 @@ impl AttemptTask {
         let write = shared.cluster.write(Durability::Attempt, move |writer| {
             view.write(shared, route, writer);
             if let Some(orphan) = orphan {
-                shared.tables.history.write(writer, &view.key, orphan_entry(orphan));
+                shared.tables.attempts.write(writer, &view.key, orphan_entry(orphan));
             }
         });
         drop(turn);
@@ -143,7 +143,7 @@ impl AttemptTask {
         let Flush { shared, route, batch, span, .. } = &*self.flush;
         let mut notes = Vec::from_iter(self.report_fallback(&attempt));
         if shared.options.notify_dry_run {
-            notes.insert(0, format!("{}: nobody was notified", history::DRY_RUN));
+            notes.insert(0, format!("{}: nobody was notified", attempts::DRY_RUN));
         }
         for warning in &sent.warnings {
             shared.metrics.warning(warning.kind);
@@ -153,7 +153,7 @@ impl AttemptTask {
         let mut view = self.flush.ledger(self.integration());
         self.note_possible_arrival(&mut view.ledger, &attempt);
 
-        let history = self.history_entry(&attempt, Outcome::Sent, notes.join("; "));
+        let sent_attempt = self.attempt_entry(&attempt, Outcome::Sent, notes.join("; "));
         let RecordedAttempt { content, group, data, at, moment, is_overdue, .. } = attempt;
         let mut data = sent.receiver_data.take().unwrap_or(data);
         if sent.postponed.as_ref().is_some_and(|mail| mail.is_more_than_copy()) {
@@ -195,7 +195,7 @@ impl AttemptTask {
         let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
             shared.tables.log.write(writer, &view.key, entry, shared.log_expiry(route), moment);
-            shared.tables.history.write(writer, &view.key, history);
+            shared.tables.attempts.write(writer, &view.key, sent_attempt);
 
             // The group's timer follows the incident, as on the peers.
             if has_closed_incident {
@@ -214,10 +214,10 @@ impl AttemptTask {
     ) {
         let Flush { shared, route, .. } = &*self.flush;
         let is_uncertain = error.is_some_and(SendError::is_uncertain);
-        let history = error.map(|error| {
+        let entry = error.map(|error| {
             let outcome = if error.retry() { Outcome::Retried } else { Outcome::Failed };
             let doubt = if is_uncertain { OUTCOME_UNKNOWN } else { "" };
-            self.history_entry(attempt, outcome, format!("{doubt}{}", report(error)))
+            self.attempt_entry(attempt, outcome, format!("{doubt}{}", report(error)))
         });
 
         let mut view = self.flush.ledger(self.integration());
@@ -235,8 +235,8 @@ impl AttemptTask {
         let endpoint = self.integration().endpoint;
         let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
-            if let Some(history) = history {
-                shared.tables.history.write_failure(writer, &view.key, history, endpoint);
+            if let Some(entry) = entry {
+                shared.tables.attempts.write_failure(writer, &view.key, entry, endpoint);
             }
         });
         write.await;
@@ -325,13 +325,13 @@ impl AttemptTask {
         Some(format!("sent to {fallback}. {cause}"))
     }
 
-    fn history_entry(
+    fn attempt_entry(
         &self,
         attempt: &RecordedAttempt,
         outcome: Outcome,
         text: String,
-    ) -> history::Attempt {
-        history::Attempt {
+    ) -> attempts::Attempt {
+        attempts::Attempt {
             at: time::add(attempt.at, attempt.queue_time),
             node: self.flush.shared.cluster.name().into(),
             reason: attempt.content.reason,
@@ -344,13 +344,13 @@ impl AttemptTask {
 }
 
 /// The history entry of an attempt whose sender has reported no outcome.
-fn orphan_entry(orphan: Unconfirmed) -> history::Attempt {
-    history::Attempt {
+fn orphan_entry(orphan: Unconfirmed) -> attempts::Attempt {
+    attempts::Attempt {
         at: orphan.at,
         node: orphan.node,
         reason: orphan.reason,
         outcome: Outcome::Retried,
-        text: history::SENDER_LOST.into(),
+        text: attempts::SENDER_LOST.into(),
         firing: count(&orphan.firing),
         resolved: orphan.resolved,
     }

@@ -1,7 +1,7 @@
 //! Reports notifications that will not be delivered, in the metrics, the log and the history.
 
 use hashbrown::HashMap;
-use tocsin_core::history::{self, Attempt, Outcome};
+use tocsin_core::attempts::{self, Attempt, Outcome};
 use tocsin_core::label::{AlertHash, Labels};
 use tocsin_core::ledger::{DropCause, Dropped, Ledger};
 use tocsin_core::nflog::{EntryKey, Reason};
@@ -52,7 +52,7 @@ pub(super) fn report(
             firing: if is_resolution { 0 } else { count },
             resolved: if is_resolution { count } else { 0 },
         };
-        shared.cluster.put(|writer| shared.tables.history.write(writer, key, entry));
+        shared.cluster.put(|writer| shared.tables.attempts.write(writer, key, entry));
     }
 }
 
@@ -99,6 +99,6 @@ fn is_reported(shared: &Shared, key: &EntryKey, ledger: &Ledger) -> bool {
             && Some(entry.at) >= ledger.flushed_at
     };
 
-    used_at.is_some_and(|at| time::add(at, history::EXPIRY) < shared.clock.now())
-        || shared.tables.history.get(key).is_some_and(|history| history.iter().any(is_report))
+    used_at.is_some_and(|at| time::add(at, attempts::EXPIRY) < shared.clock.now())
+        || shared.tables.attempts.get(key).is_some_and(|attempts| attempts.iter().any(is_report))
 }

@@ -212,7 +212,7 @@ impl Handle {
     pub fn with_replaced_receivers(&self, receiver: &Regex, pattern: &str) -> Regex {
         let active = self.shared.active.load();
         let replaced = active.fallbacks().filter(|one| {
-            receiver.is_match(&one.receiver) && self.history().latest_of(&one.addressee).is_some()
+            receiver.is_match(&one.receiver) && self.attempts().latest_of(&one.addressee).is_some()
         });
 
         let names = Vec::from_iter(replaced.map(|one| quote_meta(&one.addressee.receiver)));

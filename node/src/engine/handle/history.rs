@@ -15,7 +15,7 @@ use crate::engine::read::backlog::IntegrationName;
 use crate::engine::read::outage_view::OutageView;
 use crate::engine::read::outages::FoundOutages;
 use crate::engine::read::report::{RankedReport, Ranking};
-use crate::engine::tables::history::{Failing, HistoryTable};
+use crate::engine::tables::attempts::{AttemptTable, Failing};
 use crate::engine::tables::nflog::LogTable;
 use crate::engine::tables::pairs::Iter as PairIter;
 use crate::engine::tables::timeline::{
@@ -33,8 +33,8 @@ impl Handle {
 
     /// The last attempts of each integration for each group.
     #[must_use]
-    pub fn history(&self) -> &HistoryTable {
-        &self.shared.tables.history
+    pub fn attempts(&self) -> &AttemptTable {
+        &self.shared.tables.attempts
     }
 
     /// What happened to each alert in each of its groups.
@@ -158,7 +158,7 @@ impl Handle {
 
         let results = active.integrations(receiver).iter().filter_map(|integration| {
             let addressee = &*integration.addressee;
-            let latest = self.history().latest_of(addressee)?;
+            let latest = self.attempts().latest_of(addressee)?;
             let sent = latest.sent;
 
             let own_refusal = latest.refusal_of(self.cluster().name()).filter(|refusal| {
@@ -170,7 +170,7 @@ impl Handle {
             // A fallback may get no further message in that role, so its other successes count.
             let regular = active.regular(integration).map(|one| &*one.addressee);
             let succeeded_at =
-                regular.and_then(|one| self.history().latest_of(one)?.succeeded_at());
+                regular.and_then(|one| self.attempts().latest_of(one)?.succeeded_at());
             let failing = latest.into_failure().filter(|failure| {
                 succeeded_at < Some(failure.at) && failure.counts(integration.endpoint, false, now)
             });

@@ -48,7 +48,7 @@ impl Handle {
         [
             shared.tables.alerts.version(),
             shared.tables.silences.version(),
-            shared.tables.history.version(),
+            shared.tables.attempts.version(),
         ]
     }
 

@@ -17,7 +17,7 @@ use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
 use crate::engine::state::mute::Mute;
 use crate::engine::tables::alerts::AlertRef;
-use crate::engine::tables::history::Failing;
+use crate::engine::tables::attempts::Failing;
 
 /// A notification is late after this many peer timeouts, which is longer than a failover takes.
 const LATE_AFTER_TIMEOUTS: u32 = 4;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use tocsin_core::history::{self, History};
+use tocsin_core::attempts::{self, Attempts};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::outages::Outage;
 use tocsin_core::time;
@@ -223,11 +223,9 @@ impl Shared {
         let until = outage.end.map_or(now, |(at, _)| at);
         let integrations = active.own_integrations(receiver);
 
-        let histories =
-            integrations.iter().map(|one| self.tables.history.get(&one.entry_key(group_key)));
-        if let Some(why) =
-            histories.flatten().find_map(|one| failure(&one, outage.starts_at, until))
-        {
+        let stored =
+            integrations.iter().map(|one| self.tables.attempts.get(&one.entry_key(group_key)));
+        if let Some(why) = stored.flatten().find_map(|one| failure(&one, outage.starts_at, until)) {
             return Some(format!("the delivery failed: {why}"));
         }
         if !outage.mutes.is_empty() || outage.end.is_some_and(|(_, end)| end == EndCause::Missed) {
@@ -237,7 +235,7 @@ impl Shared {
         // Failures are kept for a day, so only a very short outage is certain after that.
         let routes = active.routes();
         let route = routes.of_group(group_key, receiver).first().and_then(|at| routes.get(*at));
-        let has_attempts = time::since(now, outage.starts_at) < history::EXPIRY;
+        let has_attempts = time::since(now, outage.starts_at) < attempts::EXPIRY;
         let was_early = route.is_some_and(|route| {
             let next_flush = if has_attempts { route.group_interval } else { Duration::ZERO };
             until <= time::add(outage.starts_at, route.group_wait.max(next_flush))
@@ -255,9 +253,9 @@ impl Shared {
 }
 
 /// The error of an attempt that has failed within this time, or of a run of failures that spans it.
-fn failure(history: &History, from: Timestamp, to: Timestamp) -> Option<Box<str>> {
-    let began_in_time = history.failing_since().is_some_and(|since| since <= to);
-    let failed = history.iter().filter(|attempt| attempt.outcome != history::Outcome::Sent);
+fn failure(attempts: &Attempts, from: Timestamp, to: Timestamp) -> Option<Box<str>> {
+    let began_in_time = attempts.failing_since().is_some_and(|since| since <= to);
+    let failed = attempts.iter().filter(|attempt| attempt.outcome != attempts::Outcome::Sent);
 
     failed
         .filter(|one| from <= one.at && (one.at <= to || began_in_time))

@@ -2,11 +2,11 @@
 
 mod alert_body;
 pub(super) mod alerts;
+pub(super) mod attempts;
+mod attempts_body;
 pub(super) mod body;
 pub(super) mod evictions;
 pub(super) mod heartbeat_body;
-pub(super) mod history;
-mod history_body;
 pub(super) mod horizons;
 mod joined;
 pub(super) mod keyed;
@@ -31,8 +31,8 @@ use tocsin_core::group::GroupKeys;
 use tocsin_service::clock::Clock;
 
 use alerts::AlertTable;
+use attempts::AttemptTable;
 use evictions::Evictions;
-use history::HistoryTable;
 use horizons::HorizonTable;
 use ledger::LedgerTable;
 use nflog::LogTable;
@@ -50,7 +50,7 @@ pub struct Tables {
     pub(crate) silences: Arc<SilenceTable>,
     pub(super) log: Arc<LogTable>,
     pub(super) ledgers: Arc<LedgerTable>,
-    pub(super) history: Arc<HistoryTable>,
+    pub(super) attempts: Arc<AttemptTable>,
     pub(super) notified: Arc<NotifiedTable>,
     pub(super) timelines: Arc<TimelineTable>,
     pub(super) heartbeats: Arc<OpaqueTable>,
@@ -78,9 +78,9 @@ impl Tables {
 
         let group_keys = Arc::default();
         let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys, &evictions));
-        let history = Arc::new(HistoryTable::new(&group_keys, &evictions));
+        let attempts = Arc::new(AttemptTable::new(&group_keys, &evictions));
         let notified =
-            NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys, &evictions);
+            NotifiedTable::new(Arc::clone(&log), Arc::clone(&attempts), &group_keys, &evictions);
         let notified = Arc::new(notified);
         let ledgers = Arc::new(LedgerTable::new(&group_keys, &evictions));
         let alerts = Arc::new(AlertTable::new(
@@ -97,7 +97,7 @@ impl Tables {
             )),
             log,
             ledgers,
-            history,
+            attempts,
             notified,
             timelines: Arc::new(TimelineTable::new(&evictions)),
             heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
@@ -116,7 +116,7 @@ impl Tables {
             (kind::SILENCE, Arc::clone(&self.silences) as _),
             (kind::LOG, Arc::clone(&self.log) as _),
             (kind::LEDGER, Arc::clone(&self.ledgers) as _),
-            (kind::HISTORY, Arc::clone(&self.history) as _),
+            (kind::ATTEMPTS, Arc::clone(&self.attempts) as _),
             (kind::NOTIFIED, Arc::clone(&self.notified) as _),
             (kind::TIMELINE, Arc::clone(&self.timelines) as _),
             (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),

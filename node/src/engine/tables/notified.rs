@@ -11,9 +11,9 @@ use tocsin_core::label::AlertHash;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notified::Notified;
 
+use super::attempts::AttemptTable;
 use super::body::{self, Time};
 use super::evictions::Evictions;
-use super::history::HistoryTable;
 use super::keyed::KeyedRows;
 use super::nflog::LogTable;
 
@@ -35,17 +35,17 @@ struct NotifiedBody {
 pub(in crate::engine) struct NotifiedTable {
     rows: Mutex<KeyedRows<Notified>>,
     log: Arc<LogTable>,
-    history: Arc<HistoryTable>,
+    attempts: Arc<AttemptTable>,
 }
 
 impl NotifiedTable {
     pub(in crate::engine) fn new(
         log: Arc<LogTable>,
-        history: Arc<HistoryTable>,
+        attempts: Arc<AttemptTable>,
         group_keys: &Arc<GroupKeys>,
         evictions: &Evictions,
     ) -> Self {
-        Self { rows: Mutex::new(KeyedRows::new(group_keys, evictions)), log, history }
+        Self { rows: Mutex::new(KeyedRows::new(group_keys, evictions)), log, attempts }
     }
 
     /// What the integration was notified of, and perhaps by attempts that are not confirmed.
@@ -53,14 +53,14 @@ impl NotifiedTable {
         let logged = self.log.get(key);
         let entry = logged.as_ref().map(|logged| &logged.entry);
         let notified = Notified::new(entry, self.rows.lock().get(key.text()).map(|row| &row.value));
-        notified.with_unconfirmed(&self.history.unconfirmed(key, entry))
+        notified.with_unconfirmed(&self.attempts.unconfirmed(key, entry))
     }
 
     /// The keys for which [`NotifiedTable::get`] may find something. A key may occur twice.
     pub(in crate::engine) fn keys(&self) -> impl Iterator<Item = String> {
         let own = self.rows.lock().keys();
         let unlogged =
-            own.chain(self.history.keys()).filter(|key| self.log.stamp(key.as_bytes()).is_none());
+            own.chain(self.attempts.keys()).filter(|key| self.log.stamp(key.as_bytes()).is_none());
         self.log.keys().chain(unlogged)
     }
 

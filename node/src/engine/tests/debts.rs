@@ -1,7 +1,7 @@
 //! What is owed to a receiver, as messages, the history and the metrics show it.
 
 use tocsin_core::alert::AlertInput;
-use tocsin_core::history::Outcome;
+use tocsin_core::attempts::Outcome;
 
 use super::receiver::HANGING;
 use super::world::{TestNode, World, epoch, hms, input};
@@ -41,7 +41,7 @@ async fn texts_after_recovery(world: &World, node: &TestNode) -> Vec<String> {
 
 /// The node and the text of each entry with that outcome.
 fn history(node: &TestNode, outcome: Outcome) -> Vec<String> {
-    let (_, history) = node.handle.history().all().next().unwrap();
+    let (_, history) = node.handle.attempts().all().next().unwrap();
     let entries = history.iter().filter(|attempt| attempt.outcome == outcome);
     entries.map(|attempt| format!("{} {}", attempt.node, attempt.text)).collect()
 }

@@ -2,7 +2,7 @@
 //! cause none.
 
 use tocsin_core::alert::AlertInput;
-use tocsin_core::history::Outcome;
+use tocsin_core::attempts::Outcome;
 use tocsin_core::time;
 use tocsin_service::clock::Clock as _;
 
@@ -37,7 +37,7 @@ async fn fire_until(node: &TestNode, alert: &str, second: u64) {
 }
 
 fn drops(node: &TestNode) -> usize {
-    let histories = Vec::from_iter(node.handle.history().all());
+    let histories = Vec::from_iter(node.handle.attempts().all());
     let attempts = histories.iter().flat_map(|(_, history)| history.iter());
     attempts.filter(|attempt| attempt.outcome == Outcome::Dropped).count()
 }

@@ -719,11 +719,11 @@ async fn the_history_lists_attempts() {
     world.sink.answer([503]);
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(0, 1, 0)).await;
-    let all = Vec::from_iter(node.handle.history().all());
+    let all = Vec::from_iter(node.handle.attempts().all());
     let (key, history) = &all[0];
     assert_eq!(&**key, "{}:{alertname=\"Down\"}:hook/webhook/0");
     let attempts: Vec<_> = history.iter().map(|one| (one.outcome, one.firing)).collect();
-    use tocsin_core::history::Outcome;
+    use tocsin_core::attempts::Outcome;
     assert_eq!(attempts, [(Outcome::Retried, 1), (Outcome::Sent, 1)]);
 }
 
@@ -783,7 +783,7 @@ async fn a_test_notification_reaches_the_receiver_and_leaves_no_trace() {
     let heard = world.heard();
     assert!(heard.len() == 1 && heard[0].ends_with("firing TestNotification"), "{heard:?}");
     assert_eq!(node.handle.test_receiver(&Actor::node(), "nobody").await, None);
-    assert!(node.handle.log().is_empty() && node.handle.history().all().next().is_none());
+    assert!(node.handle.log().is_empty() && node.handle.attempts().all().next().is_none());
 }
 
 #[tokio::test(start_paused = true)]

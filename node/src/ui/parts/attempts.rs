@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use jiff::Timestamp;
 use tocsin_cluster::View;
-use tocsin_core::history::{Attempt, FIRST_KEPT, History, Outcome};
+use tocsin_core::attempts::{Attempt, Attempts, FIRST_KEPT, Outcome};
 use tocsin_core::log_key::LogKey;
 use tocsin_core::nflog::integration_name;
 
@@ -76,10 +76,15 @@ fn shown(parts: &LogKey<'_>, attempt: &Attempt, view: &View, now: Timestamp) -> 
 }
 
 /// Joins successive attempts that were retried for the same reason into one row.
-fn folded(parts: &LogKey<'_>, history: &History, view: &View, now: Timestamp) -> Vec<ShownAttempt> {
+fn folded(
+    parts: &LogKey<'_>,
+    attempts: &Attempts,
+    view: &View,
+    now: Timestamp,
+) -> Vec<ShownAttempt> {
     let mut rows: Vec<ShownAttempt> = Vec::new();
-    for (place, attempt) in history.iter().enumerate() {
-        let dropped = if place == FIRST_KEPT { history.dropped() } else { 0 };
+    for (place, attempt) in attempts.iter().enumerate() {
+        let dropped = if place == FIRST_KEPT { attempts.dropped() } else { 0 };
         let next = ShownAttempt { dropped, ..shown(parts, attempt, view, now) };
         match rows.last_mut() {
             Some(last)
@@ -94,7 +99,7 @@ fn folded(parts: &LogKey<'_>, history: &History, view: &View, now: Timestamp) ->
         }
     }
     if let Some(last) = rows.last_mut() {
-        last.failing_since = history.failing_since();
+        last.failing_since = attempts.failing_since();
     }
     rows
 }
@@ -118,9 +123,9 @@ pub(crate) fn attempts(
 
     let mut attempts = Vec::new();
     let view = app.engine.cluster().view();
-    for (key, history) in app.engine.history().all() {
+    for (key, stored) in app.engine.attempts().all() {
         let Some(parts) = LogKey::read(&key).filter(&wanted) else { continue };
-        let mut rows = folded(&parts, &history, &view, now);
+        let mut rows = folded(&parts, &stored, &view, now);
         if let Some(name) = fallback_name(app, &parts) {
             let receiver = format!("{name} (for {})", parts.receiver);
             rows.iter_mut().for_each(|row| row.receiver.clone_from(&receiver));

@@ -152,7 +152,7 @@ impl<'a> DeliveryReader<'a> {
         let addressee = &integration.addressee;
 
         // Without an unconfirmed attempt, the group's last request has succeeded.
-        let own_failure = ledger.attempt.as_ref().and_then(|_| tables.history.failing(&key));
+        let own_failure = ledger.attempt.as_ref().and_then(|_| tables.attempts.failing(&key));
         let has_own_failure = own_failure.is_some();
 
         let is_due = |member: &&Member| {
@@ -163,7 +163,7 @@ impl<'a> DeliveryReader<'a> {
             members.iter().filter(is_due).any(|member| member.since <= failure.at)
         });
 
-        let failure = own_failure.or_else(|| tables.history.latest_of(addressee)?.into_failure());
+        let failure = own_failure.or_else(|| tables.attempts.latest_of(addressee)?.into_failure());
         let failure = failure.filter(|one| one.counts(integration.endpoint, is_owed, self.now));
 
         let sender = ledger.pending_attempt().map(|attempt| &*attempt.node);

@@ -80,7 +80,7 @@ impl DeliveryReader<'_> {
         };
 
         let own = self.active.own_integrations(&route.receiver).iter().map(|integration| {
-            let latest = self.shared.tables.history.latest_of(&integration.addressee);
+            let latest = self.shared.tables.attempts.latest_of(&integration.addressee);
             let failure = latest.and_then(|latest| latest.into_failure());
             let failure = failure.filter(|one| one.counts(integration.endpoint, false, self.now));
 

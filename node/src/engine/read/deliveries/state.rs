@@ -8,7 +8,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::timeline::MutedBy;
 
 use crate::engine::state::mute::Mute;
-use crate::engine::tables::history::Failing;
+use crate::engine::tables::attempts::Failing;
 
 /// One alert at one integration.
 #[derive(Clone)]

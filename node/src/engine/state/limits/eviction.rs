@@ -92,7 +92,7 @@ impl Shared {
 
             let kept = KeySet::from_iter(current.iter().chain(&tables.ledgers.groups()));
             self.evict_keys(kind::LOG, tables.log.evicted_keys(&kept));
-            self.evict_keys(kind::HISTORY, tables.history.evicted_keys(&kept));
+            self.evict_keys(kind::ATTEMPTS, tables.attempts.evicted_keys(&kept));
             self.evict_keys(kind::NOTIFIED, tables.notified.evicted_keys(&kept));
             tables.group_keys.sweep();
         }
@@ -106,7 +106,7 @@ impl Shared {
 
         tables.ledgers.past_bytes(current)
             + tables.log.past_bytes(current)
-            + tables.history.past_bytes(current)
+            + tables.attempts.past_bytes(current)
             + tables.group_keys.past_bytes(current)
     }
 

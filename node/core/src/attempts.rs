@@ -89,21 +89,22 @@ impl Attempt {
 
 /// At most [`KEPT`] attempts, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct History {
+pub struct Attempts {
     attempts: VecDeque<Attempt>,
     dropped: u32,
     failing_since: Option<Timestamp>,
 }
 
-impl History {
-    /// A stored history. Older versions store no `failing_since`: then it is that of the attempts.
+impl Attempts {
+    /// As stored. Without a `failing_since`, as from older versions, the attempts give that time.
     #[must_use]
     pub fn new(attempts: Vec<Attempt>, dropped: u32, failing_since: Option<Timestamp>) -> Self {
-        let mut history = Self::default();
-        attempts.into_iter().for_each(|attempt| history.push(attempt));
-        history.dropped = dropped;
-        history.failing_since = history.failing_since.map(|since| failing_since.unwrap_or(since));
-        history
+        let mut all = Self::default();
+        attempts.into_iter().for_each(|attempt| all.push(attempt));
+
+        all.dropped = dropped;
+        all.failing_since = all.failing_since.map(|since| failing_since.unwrap_or(since));
+        all
     }
 
     /// Adds an attempt, cuts its text, and drops one from the middle.
@@ -144,7 +145,7 @@ impl History {
         }
     }
 
-    /// This history with the attempts that only a concurrent version has; `None` if it gains none.
+    /// Adds the attempts that only a concurrent version has; `None` if there are none.
     #[must_use]
     pub fn merged(&self, other: &Self) -> Option<Self> {
         // Otherwise attempts that have made room would return.
@@ -248,17 +249,17 @@ mod tests {
         }
     }
 
-    fn seconds(history: &History) -> Vec<i64> {
-        history.iter().map(|attempt| attempt.at.as_second()).collect()
+    fn seconds(attempts: &Attempts) -> Vec<i64> {
+        attempts.iter().map(|attempt| attempt.at.as_second()).collect()
     }
 
     #[test]
     fn a_failure_that_a_success_has_overtaken_is_not_the_last_attempt() {
-        let mut history = History::default();
-        history.push(attempt(15, ""));
-        history.push(Attempt { outcome: Outcome::Retried, ..attempt(0, "") });
+        let mut attempts = Attempts::default();
+        attempts.push(attempt(15, ""));
+        attempts.push(Attempt { outcome: Outcome::Retried, ..attempt(0, "") });
 
-        assert_eq!((seconds(&history), history.failing_since()), (vec![0, 15], None));
+        assert_eq!((seconds(&attempts), attempts.failing_since()), (vec![0, 15], None));
     }
 
     #[test]
@@ -281,26 +282,26 @@ mod tests {
                 };
                 Attempt { node: step[..1].into(), outcome, ..attempt(second, text) }
             });
-            let history = History::new(attempts.collect(), 0, None);
+            let attempts = Attempts::new(attempts.collect(), 0, None);
 
-            let nodes = history.refusals_of_single_nodes().into_iter().map(|one| &*one.node);
+            let nodes = attempts.refusals_of_single_nodes().into_iter().map(|one| &*one.node);
             assert_eq!(String::from_iter(nodes), expected, "{story}");
         }
     }
 
     #[test]
     fn first_and_last_attempts_of_a_day_are_kept() {
-        let mut history = History::default();
-        assert_eq!(history.expires_at(), None);
-        (0..20).for_each(|second| history.push(attempt(second, "")));
+        let mut attempts = Attempts::default();
+        assert_eq!(attempts.expires_at(), None);
+        (0..20).for_each(|second| attempts.push(attempt(second, "")));
         assert_eq!(
-            (seconds(&history), history.dropped()),
+            (seconds(&attempts), attempts.dropped()),
             (vec![0, 1, 14, 15, 16, 17, 18, 19], 12)
         );
-        assert_eq!(history.expires_at(), Timestamp::from_second(19 + 86_400).ok());
-        history.push(attempt(86_401, ""));
+        assert_eq!(attempts.expires_at(), Timestamp::from_second(19 + 86_400).ok());
+        attempts.push(attempt(86_401, ""));
         assert_eq!(
-            (seconds(&history), history.dropped()),
+            (seconds(&attempts), attempts.dropped()),
             (vec![14, 15, 16, 17, 18, 19, 86_401], 0)
         );
     }
@@ -308,24 +309,24 @@ mod tests {
     #[test]
     fn failures_are_known_from_the_first_one_in_a_row() {
         let failed = |second| Attempt { outcome: Outcome::Retried, ..attempt(second, "refused") };
-        let mut history = History::new(vec![failed(0), attempt(1, ""), failed(2)], 0, None);
-        (3..20).for_each(|second| history.push(failed(second)));
+        let mut attempts = Attempts::new(vec![failed(0), attempt(1, ""), failed(2)], 0, None);
+        (3..20).for_each(|second| attempts.push(failed(second)));
         let since = Timestamp::from_second(2).ok();
-        assert_eq!(history.failing_since(), since);
-        let stored = History::new(history.iter().cloned().collect(), history.dropped(), since);
-        assert_eq!(stored, history);
-        history.push(attempt(20, ""));
-        assert_eq!(history.failing_since(), None);
+        assert_eq!(attempts.failing_since(), since);
+        let stored = Attempts::new(attempts.iter().cloned().collect(), attempts.dropped(), since);
+        assert_eq!(stored, attempts);
+        attempts.push(attempt(20, ""));
+        assert_eq!(attempts.failing_since(), None);
     }
 
     #[test]
     fn text_is_cut_between_runes() {
         let texts = ["é".repeat(101), format!("x{}", "é".repeat(101))];
-        let history = History::new(texts.map(|text| attempt(0, &text)).into(), 0, None);
+        let attempts = Attempts::new(texts.map(|text| attempt(0, &text)).into(), 0, None);
         assert_eq!(
-            history.iter().map(|attempt| attempt.text.len()).collect::<Vec<_>>(),
+            attempts.iter().map(|attempt| attempt.text.len()).collect::<Vec<_>>(),
             [199, 200]
         );
-        assert!(history.iter().all(|attempt| attempt.text.ends_with("é…")));
+        assert!(attempts.iter().all(|attempt| attempt.text.ends_with("é…")));
     }
 }

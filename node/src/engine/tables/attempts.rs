@@ -1,4 +1,4 @@
-//! The table of notification histories: the last attempts of each integration for each group.
+//! The table of the last attempts of each integration for each group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use jiff::Timestamp;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
+use tocsin_core::attempts::{Attempt, Attempts, Outcome, SENDER_LOST};
 use tocsin_core::group::{GroupKeys, KeySet};
-use tocsin_core::history::{Attempt, History, Outcome, SENDER_LOST};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 use tocsin_core::time;
 
+use super::attempts_body::{AttemptBody, AttemptsBody, UnconfirmedBody};
 use super::body;
 use super::evictions::Evictions;
-use super::history_body::{AttemptBody, HistoryBody, UnconfirmedBody};
 use super::keyed::{self, KeyedRows};
 use super::ledger::Addressee;
 use super::nflog;
@@ -30,7 +30,7 @@ pub(in crate::engine) const TEST_GROUP: &str = "{test}:{}";
 const FAILURE_COUNTS_FOR: Duration = Duration::from_secs(3600);
 
 /// The last attempts by key. They stay encoded, since only people read them.
-pub struct HistoryTable {
+pub struct AttemptTable {
     rows: Mutex<KeyedRows<Box<[u8]>>>,
     /// By `:<receiver>/<integration>/<index>`.
     latest: Mutex<BTreeMap<Box<str>, Latest>>,
@@ -39,8 +39,8 @@ pub struct HistoryTable {
 
 /// The contents of a record.
 #[derive(Default)]
-struct StoredHistory {
-    history: History,
+struct StoredAttempts {
+    attempts: Attempts,
     /// The integration's `endpoint` at the last failure.
     failing_endpoint: Option<u64>,
 }
@@ -114,11 +114,11 @@ impl Latest {
         self.by_node.get(node).filter(|result| result.is_certain)?.refusal.as_ref()
     }
 
-    fn add_by_node(&mut self, stored: &StoredHistory) {
-        let StoredHistory { ref history, failing_endpoint: endpoint } = *stored;
-        let successes = history.iter().filter(|attempt| attempt.outcome == Outcome::Sent);
+    fn add_by_node(&mut self, stored: &StoredAttempts) {
+        let StoredAttempts { ref attempts, failing_endpoint: endpoint } = *stored;
+        let successes = attempts.iter().filter(|attempt| attempt.outcome == Outcome::Sent);
 
-        for attempt in successes.chain(history.refusals_of_single_nodes()) {
+        for attempt in successes.chain(attempts.refusals_of_single_nodes()) {
             let Attempt { at, ref node, ref text, outcome, .. } = *attempt;
             let result = |is_repeated| {
                 let refusal = || Failing { since: at, at, why: text.clone(), endpoint };
@@ -138,12 +138,12 @@ impl Latest {
     }
 
     /// Histories come in any order.
-    fn add(&mut self, stored: &StoredHistory, is_test: bool) {
-        let StoredHistory { ref history, failing_endpoint: endpoint } = *stored;
-        let last = history.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
+    fn add(&mut self, stored: &StoredAttempts, is_test: bool) {
+        let StoredAttempts { ref attempts, failing_endpoint: endpoint } = *stored;
+        let last = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
         let Some(Attempt { at, text, .. }) = last else { return };
         let known = self.failing.take();
-        let failing = match (history.failing_since(), known) {
+        let failing = match (attempts.failing_since(), known) {
             (None, known) => {
                 let success = if is_test { &mut self.tested } else { &mut self.sent };
                 *success = Some(*at).max(*success);
@@ -167,7 +167,7 @@ impl Latest {
     }
 }
 
-impl HistoryTable {
+impl AttemptTable {
     pub(in crate::engine) fn new(group_keys: &Arc<GroupKeys>, evictions: &Evictions) -> Self {
         let rows = Mutex::new(KeyedRows::new(group_keys, evictions));
         Self { rows, latest: Mutex::default(), version: AtomicU64::new(0) }
@@ -175,11 +175,11 @@ impl HistoryTable {
 
     /// The last attempts of an integration for a group.
     #[must_use]
-    pub fn get(&self, key: &EntryKey) -> Option<History> {
-        Some(self.stored(key)?.history)
+    pub fn get(&self, key: &EntryKey) -> Option<Attempts> {
+        Some(self.stored(key)?.attempts)
     }
 
-    fn stored(&self, key: &EntryKey) -> Option<StoredHistory> {
+    fn stored(&self, key: &EntryKey) -> Option<StoredAttempts> {
         stored(&self.lock().get(key.text())?.value)
     }
 
@@ -216,12 +216,12 @@ impl HistoryTable {
         self.lock().past_bytes(current, |body| body.len())
     }
 
-    /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
-    pub fn all(&self) -> impl Iterator<Item = (String, History)> {
-        self.sorted_keys().filter_map(|key| self.by_text(&key).map(|history| (key, history)))
+    /// Every record with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
+    pub fn all(&self) -> impl Iterator<Item = (String, Attempts)> {
+        self.sorted_keys().filter_map(|key| self.by_text(&key).map(|attempts| (key, attempts)))
     }
 
-    /// The texts of the keys of [`HistoryTable::all`].
+    /// The texts of the keys of [`AttemptTable::all`].
     pub(crate) fn sorted_keys(&self) -> impl Iterator<Item = String> + use<> {
         let mut parts = self.lock().key_parts(&|_| true);
         parts.sort_unstable();
@@ -229,8 +229,8 @@ impl HistoryTable {
         parts.into_iter().filter(|[group, _]| **group != *TEST_GROUP).map(|parts| parts.concat())
     }
 
-    pub(crate) fn by_text(&self, key: &str) -> Option<History> {
-        Some(stored(&self.lock().get(key)?.value)?.history)
+    pub(crate) fn by_text(&self, key: &str) -> Option<Attempts> {
+        Some(stored(&self.lock().get(key)?.value)?.attempts)
     }
 
     /// The last results of an integration, which may be a fallback.
@@ -243,7 +243,8 @@ impl HistoryTable {
         self.latest.lock().get(key).cloned()
     }
 
-    /// Changes with every history, but not with a further failure: open pages would load again at every retry.
+    /// Changes with every record, but not with a further failure, or open pages would load again at
+    /// every retry.
     pub(in crate::engine) fn version(&self) -> u64 {
         self.version.load(Ordering::Relaxed)
     }
@@ -256,9 +257,9 @@ impl HistoryTable {
         attempt: Attempt,
     ) {
         let mut stored = self.stored(key).unwrap_or_default();
-        stored.history.push(attempt);
+        stored.attempts.push(attempt);
 
-        self.write_history(writer, key, &stored);
+        self.write_attempts(writer, key, &stored);
     }
 
     /// Adds an attempt that has failed at this endpoint.
@@ -271,17 +272,17 @@ impl HistoryTable {
     ) {
         let mut stored = self.stored(key).unwrap_or_default();
         if stored.failing_endpoint.replace(endpoint).is_some_and(|former| former != endpoint) {
-            stored.history.forget_outage();
+            stored.attempts.forget_outage();
         }
-        stored.history.push(attempt);
+        stored.attempts.push(attempt);
 
-        self.write_history(writer, key, &stored);
+        self.write_attempts(writer, key, &stored);
     }
 
-    fn write_history(&self, writer: &mut Writer<'_>, key: &EntryKey, stored: &StoredHistory) {
-        let Some(expires_at) = stored.history.expires_at() else { return };
+    fn write_attempts(&self, writer: &mut Writer<'_>, key: &EntryKey, stored: &StoredAttempts) {
+        let Some(expires_at) = stored.attempts.expires_at() else { return };
         let draft = Draft {
-            kind: kind::HISTORY,
+            kind: kind::ATTEMPTS,
             key: body::copy(key.text().as_bytes()),
             rank: 0,
             expires_at_ms: expires_at.as_millisecond(),
@@ -293,7 +294,7 @@ impl HistoryTable {
     }
 
     /// `new` is the decoded body of the record.
-    fn store(&self, key: &str, record: &Record, new: &StoredHistory) {
+    fn store(&self, key: &str, record: &Record, new: &StoredAttempts) {
         let (group, integration) = keyed::split(key);
         let mut latest = self.latest.lock();
         let known = match latest.get_mut(integration) {
@@ -304,7 +305,7 @@ impl HistoryTable {
         known.add_by_node(new);
         drop(latest);
         let old = self.lock().put(key, record, record.body[..].into());
-        let fails = |one: &StoredHistory| one.history.failing_since().is_some();
+        let fails = |one: &StoredAttempts| one.attempts.failing_since().is_some();
         if !(fails(new) && old.and_then(|old| stored(&old)).is_some_and(|old| fails(&old))) {
             self.version.fetch_add(1, Ordering::Relaxed);
         }
@@ -323,7 +324,7 @@ impl HistoryTable {
     }
 }
 
-impl Table for HistoryTable {
+impl Table for AttemptTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         self.lock().stamp(key)
     }
@@ -341,7 +342,7 @@ impl Table for HistoryTable {
             if current.stamp < record.stamp { [&current, record] } else { [record, &current] };
 
         let mut merged = stored(&newer.body)?;
-        merged.history = merged.history.merged(&stored(&older.body)?.history)?;
+        merged.attempts = merged.attempts.merged(&stored(&older.body)?.attempts)?;
         let unconfirmed = UnconfirmedBody::decode(&*newer.body).ok()?.unconfirmed;
         Some(encode(&merged, unconfirmed))
     }
@@ -351,7 +352,7 @@ impl Table for HistoryTable {
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        self.lock().record(kind::HISTORY, key, |_, body| Some(body::copy(body)))
+        self.lock().record(kind::ATTEMPTS, key, |_, body| Some(body::copy(body)))
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
@@ -363,9 +364,9 @@ impl Table for HistoryTable {
     }
 }
 
-fn encode(stored: &StoredHistory, unconfirmed: Vec<LogBody>) -> Bytes {
-    let history = &stored.history;
-    let attempts = history.iter().map(|attempt| AttemptBody {
+fn encode(stored: &StoredAttempts, unconfirmed: Vec<LogBody>) -> Bytes {
+    let attempts = &stored.attempts;
+    let bodies = attempts.iter().map(|attempt| AttemptBody {
         at: Some(attempt.at.into()),
         node: attempt.node.as_ref().to_owned(),
         reason: attempt.reason.as_str().to_owned(),
@@ -380,26 +381,26 @@ fn encode(stored: &StoredHistory, unconfirmed: Vec<LogBody>) -> Bytes {
         resolved: attempt.resolved,
     });
 
-    body::encode(&HistoryBody {
-        attempts: attempts.collect(),
+    body::encode(&AttemptsBody {
+        attempts: bodies.collect(),
         unconfirmed,
-        dropped: history.dropped(),
-        failing_since: history.failing_since().map(Into::into),
-        failing_endpoint: history.failing_since().and(stored.failing_endpoint),
+        dropped: attempts.dropped(),
+        failing_since: attempts.failing_since().map(Into::into),
+        failing_endpoint: attempts.failing_since().and(stored.failing_endpoint),
     })
 }
 
 /// Never `None`: the body was read when it was stored.
-fn stored(body: &[u8]) -> Option<StoredHistory> {
+fn stored(body: &[u8]) -> Option<StoredAttempts> {
     body::decode(body).and_then(read).ok()
 }
 
-fn read(body: HistoryBody) -> Result<StoredHistory, Malformed> {
+fn read(body: AttemptsBody) -> Result<StoredAttempts, Malformed> {
     let attempts = body.attempts.into_iter().map(attempt).collect::<Result<_, _>>()?;
     let since = body.failing_since.map(|since| body::moment(Some(since), "failing_since"));
-    let history = History::new(attempts, body.dropped, since.transpose()?);
+    let attempts = Attempts::new(attempts, body.dropped, since.transpose()?);
 
-    Ok(StoredHistory { history, failing_endpoint: body.failing_endpoint })
+    Ok(StoredAttempts { attempts, failing_endpoint: body.failing_endpoint })
 }
 
 fn attempt(body: AttemptBody) -> Result<Attempt, Malformed> {
@@ -425,17 +426,11 @@ mod tests {
     use super::*;
 
     /// An attempt by the second webhook of `ops`, for a group of that name.
-    fn attempt(histories: &HistoryTable, group: &str, second: i64, outcome: Outcome) {
-        attempt_by("a", histories, group, second, outcome);
+    fn attempt(table: &AttemptTable, group: &str, second: i64, outcome: Outcome) {
+        attempt_by("a", table, group, second, outcome);
     }
 
-    fn attempt_by(
-        node: &str,
-        histories: &HistoryTable,
-        group: &str,
-        second: i64,
-        outcome: Outcome,
-    ) {
+    fn attempt_by(node: &str, table: &AttemptTable, group: &str, second: i64, outcome: Outcome) {
         let group_key = format!("{{}}:{{alertname=\"{group}\"}}");
         let key = EntryKey::new(&group_key, "ops", "webhook", 1);
         let attempt = Attempt {
@@ -447,54 +442,54 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let mut history = histories.get(&key).unwrap_or_default();
-        history.push(attempt);
+        let mut attempts = table.get(&key).unwrap_or_default();
+        attempts.push(attempt);
 
         let record = Record {
-            kind: kind::HISTORY,
+            kind: kind::ATTEMPTS,
             key: body::copy(key.text().as_bytes()),
             stamp: Stamp::default(),
             expires_at_ms: i64::MAX,
-            body: encode(&StoredHistory { history, failing_endpoint: None }, Vec::new()),
+            body: encode(&StoredAttempts { attempts, failing_endpoint: None }, Vec::new()),
         };
-        histories.put(&record, true).unwrap();
+        table.put(&record, true).unwrap();
     }
 
     #[test]
     fn only_a_repeated_refusal_singles_out_a_node() {
-        let histories = super::super::Tables::default().history;
-        let is_refused = || histories.latest.lock()[":ops/webhook/1"].refusal_of("a").is_some();
+        let table = super::super::Tables::default().attempts;
+        let is_refused = || table.latest.lock()[":ops/webhook/1"].refusal_of("a").is_some();
 
         for (group, second, is_certain) in [("Down", 10, false), ("Slow", 20, true)] {
-            attempt_by("a", &histories, group, second, Outcome::Failed);
-            attempt_by("b", &histories, group, second + 1, Outcome::Sent);
+            attempt_by("a", &table, group, second, Outcome::Failed);
+            attempt_by("b", &table, group, second + 1, Outcome::Sent);
             assert_eq!(is_refused(), is_certain, "{group}");
         }
 
-        attempt_by("a", &histories, "Down", 30, Outcome::Sent);
+        attempt_by("a", &table, "Down", 30, Outcome::Sent);
         assert!(!is_refused());
     }
 
     #[test]
     fn an_integration_fails_until_it_takes_something_of_any_group() {
-        let histories = super::super::Tables::default().history;
+        let table = super::super::Tables::default().attempts;
         let failing = || {
-            let latest = histories.latest.lock();
+            let latest = table.latest.lock();
             let failing = latest[":ops/webhook/1"].failing.as_ref();
             failing.map(|one| (one.since.as_second(), one.at.as_second(), one.why.to_string()))
         };
-        attempt(&histories, "Down", 10, Outcome::Sent);
+        attempt(&table, "Down", 10, Outcome::Sent);
         assert_eq!(failing(), None);
-        attempt(&histories, "Slow", 20, Outcome::Retried);
+        attempt(&table, "Slow", 20, Outcome::Retried);
         assert_eq!(failing(), Some((20, 20, "refused".to_owned())));
-        attempt(&histories, "Down", 15, Outcome::Sent);
+        attempt(&table, "Down", 15, Outcome::Sent);
         assert!(failing().is_some(), "what was sent before says nothing");
-        let version = histories.version();
-        (21..40).for_each(|second| attempt(&histories, "Slow", second, Outcome::Retried));
-        assert_eq!(histories.version(), version, "open pages need not load again");
-        attempt(&histories, "Late", 25, Outcome::Failed);
+        let version = table.version();
+        (21..40).for_each(|second| attempt(&table, "Slow", second, Outcome::Retried));
+        assert_eq!(table.version(), version, "open pages need not load again");
+        attempt(&table, "Late", 25, Outcome::Failed);
         assert_eq!(failing(), Some((20, 39, "refused".to_owned())));
-        attempt(&histories, "Down", 50, Outcome::Sent);
+        attempt(&table, "Down", 50, Outcome::Sent);
         assert_eq!(failing(), None);
     }
 }

@@ -7,7 +7,7 @@ use super::nflog_body::LogBody;
 
 /// The last attempts of an integration for a group.
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::engine) struct HistoryBody {
+pub(in crate::engine) struct AttemptsBody {
     /// Oldest first.
     #[prost(message, repeated, tag = "1")]
     pub(in crate::engine) attempts: Vec<AttemptBody>,
@@ -24,7 +24,7 @@ pub(in crate::engine) struct HistoryBody {
     pub(super) failing_endpoint: Option<u64>,
 }
 
-/// The one field of a [`HistoryBody`] that every flush reads.
+/// The one field of an [`AttemptsBody`] that every flush reads.
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::engine) struct UnconfirmedBody {
     #[prost(message, repeated, tag = "2")]

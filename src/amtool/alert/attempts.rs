@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use tocsin_core::history::FIRST_KEPT;
+use tocsin_core::attempts::FIRST_KEPT;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::nflog::integration_name;
-use tocsin_node::shapes::{Attempt, History};
+use tocsin_node::shapes::{Attempt, GroupAttempts};
 
 use super::index::indexed;
 use crate::amtool::client::Client;
@@ -15,16 +15,16 @@ use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 
 /// What the server remembers, by group key; `None` when it keeps no history.
-pub(super) struct Histories(Option<HashMap<String, Vec<History>>>);
+pub(super) struct AttemptsByGroup(Option<HashMap<String, Vec<GroupAttempts>>>);
 
-impl Histories {
+impl AttemptsByGroup {
     /// Asks for at least the groups with these labels.
     /// # Errors
     /// When there is no answer.
     pub(super) async fn ask(client: &Client, groups: &[Labels]) -> Result<Self, Failure> {
         let matchers = common(groups);
         let query: Vec<(&str, &str)> = matchers.iter().map(|text| ("filter", &**text)).collect();
-        let found: Option<Vec<History>> = client.find("/history", &query).await?;
+        let found: Option<Vec<GroupAttempts>> = client.find("/history", &query).await?;
 
         Ok(Self(found.map(|all| indexed(all.into_iter().map(|one| (one.group_key.clone(), one))))))
     }
@@ -39,16 +39,16 @@ impl Histories {
         let Some(all) = &self.0 else { return String::new() };
         let mut text = String::new();
         let of_group = all.get(group_key).into_iter().flatten();
-        for history in of_group.filter(|one| one.receiver == receiver) {
-            let by = integration_name(&history.integration, history.index);
-            let gap = if history.dropped == 0 { 0 } else { FIRST_KEPT.min(history.attempts.len()) };
-            let (first, last) = history.attempts.split_at(gap);
+        for group in of_group.filter(|one| one.receiver == receiver) {
+            let by = integration_name(&group.integration, group.index);
+            let gap = if group.dropped == 0 { 0 } else { FIRST_KEPT.min(group.attempts.len()) };
+            let (first, last) = group.attempts.split_at(gap);
             let lines = |part: &[Attempt]| -> Vec<_> {
                 part.chunk_by(is_alike).map(|alike| line(alike, context)).collect()
             };
-            let dropped = (gap != 0)
-                .then(|| format!("{} more attempts (details not stored)", history.dropped));
-            let failing = history
+            let dropped =
+                (gap != 0).then(|| format!("{} more attempts (details not stored)", group.dropped));
+            let failing = group
                 .failing_since
                 .as_ref()
                 .map(|since| format!("failing since {}", context.date(since)));
