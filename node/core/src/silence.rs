@@ -1,7 +1,7 @@
 //! Silences: their states, and how edits and expiry change them. Knows no store.
 
+pub mod file_silences;
 mod index;
-pub mod listed;
 pub mod rules;
 pub mod schedule;
 mod silencer;

@@ -32,7 +32,7 @@ use tocsin_core::fallback::FallbackRule;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::mute::Intervals;
 use tocsin_core::route::{GroupBy, Routes};
-use tocsin_core::silence::listed::Listed;
+use tocsin_core::silence::file_silences::FileSilence;
 use tocsin_service::mistake::{Code, Mistake};
 use tocsin_service::yaml::Expanded;
 
@@ -100,7 +100,7 @@ pub struct Config {
     /// Templates in the settings of receivers, with their places.
     pub texts: Vec<Text>,
     /// The entries of `--silences.files`.
-    pub silences: Vec<Listed>,
+    pub silences: Vec<FileSilence>,
     /// What variables of the environment have put in.
     pub(crate) expanded: Arc<Expanded>,
     /// Warnings for the log.

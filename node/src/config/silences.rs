@@ -1,7 +1,7 @@
 //! The files of `--silences.files`.
 
 use tocsin_core::interval::TimeInterval;
-use tocsin_core::silence::listed::{Listed, ListedId};
+use tocsin_core::silence::file_silences::{EntryId, FileSilence};
 use tocsin_core::silence::matches_empty;
 use tocsin_core::silence::schedule::Schedule;
 use tocsin_service::mistake::{Mistake, Mistakes};
@@ -57,12 +57,12 @@ pub(crate) fn add_silences(config: &mut Config, options: &Options) -> Result<(),
     if mistakes.is_empty() { Ok(()) } else { Err(Mistakes::new(mistakes)) }
 }
 
-fn entries(root: &Section<'_>, file: &str, rules: &Rules) -> Vec<Listed> {
+fn entries(root: &Section<'_>, file: &str, rules: &Rules) -> Vec<FileSilence> {
     root.list("silences").iter().filter_map(|field| entry(field, file, rules)).collect()
 }
 
 /// `None` only after a mistake was reported.
-fn entry(field: &Field<'_>, file: &str, rules: &Rules) -> Option<Listed> {
+fn entry(field: &Field<'_>, file: &str, rules: &Rules) -> Option<FileSilence> {
     let mut block = Block::new(field.section_or_empty(), rules);
     let matchers = matchers::read_list(&mut block, "matchers");
     if matches_empty(&matchers) {
@@ -80,8 +80,8 @@ fn entry(field: &Field<'_>, file: &str, rules: &Rules) -> Option<Listed> {
     if ENTRY_MAX_BYTES < said.len() {
         field.mistake(format!("the silence has more than {ENTRY_MAX_BYTES} bytes"));
     }
-    Some(Listed {
-        id: ListedId::of_hash(xxh3_64(said.as_bytes())),
+    Some(FileSilence {
+        id: EntryId::of_hash(xxh3_64(said.as_bytes())),
         matchers,
         created_by,
         comment,

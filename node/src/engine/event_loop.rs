@@ -27,7 +27,7 @@ use super::state::groups::dispatch::GroupingContext;
 use super::state::horizons::MigrationWait;
 use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
-use super::write::file_silences::ListedSilences;
+use super::write::file_silences::FileSilences;
 use super::write::heartbeats::Heartbeats;
 use super::write::ownership;
 use crate::engine::state::losses::LossKind;
@@ -60,7 +60,7 @@ pub struct Engine {
     started: Instant,
     /// The end of the [`WAKE_PAUSE`].
     next_wake: Instant,
-    listed: ListedSilences,
+    file_silences: FileSilences,
     heartbeats: Heartbeats,
     large_flushes: JoinSet<EndedFlush>,
     deliveries: Deliveries,
@@ -129,7 +129,7 @@ impl Engine {
             inbox,
             started: Instant::now(),
             next_wake: Instant::now(),
-            listed: ListedSilences::default(),
+            file_silences: FileSilences::default(),
             heartbeats: Heartbeats::default(),
             large_flushes: JoinSet::new(),
             deliveries: Deliveries::new(shared.options.memory),
@@ -148,7 +148,7 @@ impl Engine {
         let shared = Arc::clone(&self.shared);
         shared.recorder.record(event_data::startup);
         if self.wait_ready(&stop).await {
-            self.update_listed();
+            self.update_file_silences();
             self.make_groups();
             self.apply_all(&stop).await;
             shared.store_expiries(None);
@@ -210,8 +210,8 @@ impl Engine {
         }
     }
 
-    fn update_listed(&mut self) {
-        self.listed.update(&self.shared, self.shared.clock.now());
+    fn update_file_silences(&mut self) {
+        self.file_silences.update(&self.shared, self.shared.clock.now());
     }
 
     fn make_groups(&self) {
@@ -355,7 +355,7 @@ impl Engine {
             LoopEvent::Turn(TurnChange::Ranks) => self.deliveries.peer_progressed(None, PEER_DELAY),
             LoopEvent::Reload((active, done)) => {
                 let old = self.shared.activate(active);
-                self.update_listed();
+                self.update_file_silences();
                 if self.shared.waiting_groups.load().route.is_some() {
                     self.shared.plan_waiting_groups();
                 }
@@ -366,7 +366,7 @@ impl Engine {
                 let _ = done.send(());
             }
             LoopEvent::Upkeep => {
-                self.update_listed();
+                self.update_file_silences();
                 self.rejoin_needed();
                 self.owe_catch_ups();
                 self.deliveries.fill_extra_slots();

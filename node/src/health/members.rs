@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tocsin_cluster::{Member, MemberState, PeerFacts, View};
-use tocsin_core::silence::listed::ListedId;
+use tocsin_core::silence::file_silences::EntryId;
 use tocsin_core::time::span;
 use tocsin_service::health::refusals::RefusalStreak;
 use tocsin_service::health::{self, Code, Finding, Process, differing};
@@ -44,7 +44,7 @@ pub(super) struct Node {
     pub(super) member: Member,
     pub(super) clock_offset_ms: i64,
     pub(super) reload_errors: Vec<String>,
-    pub(super) listed_silences: BTreeSet<ListedId>,
+    pub(super) file_silences: BTreeSet<EntryId>,
     pub(super) report: Option<PeerReport>,
 }
 
@@ -249,11 +249,11 @@ fn secrets(nodes: &[&Node]) -> Option<Finding> {
 }
 
 fn silence_files(nodes: &[&Node]) -> Option<Finding> {
-    let all = BTreeSet::from_iter(nodes.iter().flat_map(|node| &node.listed_silences)).len();
+    let all = BTreeSet::from_iter(nodes.iter().flat_map(|node| &node.file_silences)).len();
     let lacking = nodes
         .iter()
-        .filter(|node| node.listed_silences.len() < all)
-        .map(|node| format!("{} lists {} of {all}", node.name, node.listed_silences.len()));
+        .filter(|node| node.file_silences.len() < all)
+        .map(|node| format!("{} lists {} of {all}", node.name, node.file_silences.len()));
     let lacking = Vec::from_iter(lacking).join(", ");
 
     (!lacking.is_empty()).then(|| {
@@ -334,7 +334,7 @@ mod tests {
             member: Member { ready: true, ..Member::new("n") },
             clock_offset_ms: 0,
             reload_errors: Vec::new(),
-            listed_silences: BTreeSet::new(),
+            file_silences: BTreeSet::new(),
             report: digest
                 .map(|secrets_digest| PeerReport { secrets_digest, ..PeerReport::default() }),
         };

@@ -229,7 +229,7 @@ impl Health {
                 member: member.clone(),
                 clock_offset_ms: clock_offset_ms(member, &view, peer),
                 reload_errors: reload_errors.remove(&member.name).unwrap_or_default(),
-                listed_silences: silences.remove(&member.name).unwrap_or_default(),
+                file_silences: silences.remove(&member.name).unwrap_or_default(),
                 report: report.filter(|_| member.state == MemberState::Live),
             }
         });

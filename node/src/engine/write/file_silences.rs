@@ -1,4 +1,4 @@
-//! Keeps silences in step with the files of all live nodes, by the rules of [`tocsin_core::silence::listed`]. Every node does all of
+//! Keeps silences in step with the files of all live nodes, by the rules of [`tocsin_core::silence::file_silences`]. Every node does all of
 //! it, so none is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Cluster, Draft, Table as _, kind};
-use tocsin_core::silence::listed::{self, Listed, ListedId, Removals};
+use tocsin_core::silence::file_silences::{self, EntryId, FileSilence, Removals};
 use tocsin_core::silence::schedule::Occurrence;
 use tocsin_core::silence::{Edit, Silence};
 use tocsin_core::time;
@@ -26,14 +26,14 @@ const EARLIEST_HLC: u64 = 1;
 
 /// What is kept from one pass to the next.
 #[derive(Default)]
-pub(in crate::engine) struct ListedSilences {
-    due: BTreeMap<ListedId, Vec<Occurrence>>,
+pub(in crate::engine) struct FileSilences {
+    due: BTreeMap<EntryId, Vec<Occurrence>>,
     removals: Removals,
     /// Silences of files that had not ended at that version of the table.
-    running: (u64, Vec<(ListedId, Arc<Silence>)>),
+    running: (u64, Vec<(EntryId, Arc<Silence>)>),
 }
 
-impl ListedSilences {
+impl FileSilences {
     /// New silences come before old ones end, so that a change leaves no gap.
     pub(in crate::engine) fn update(&mut self, shared: &Shared, now: Timestamp) {
         let active = shared.active.load_full();
@@ -48,7 +48,7 @@ impl ListedSilences {
         self.end_unlisted(shared, now);
     }
 
-    fn publish(&mut self, cluster: &Cluster, own: &BTreeSet<ListedId>, now: Timestamp) {
+    fn publish(&mut self, cluster: &Cluster, own: &BTreeSet<EntryId>, now: Timestamp) {
         let (kind, key) = (kind::SILENCE_LIST, cluster.name().as_bytes());
         let before = list_of(cluster, cluster.name());
         if before != *own {
@@ -68,7 +68,7 @@ impl ListedSilences {
         let version = shared.tables.silences.version();
         if self.running.0 != version {
             let of_file =
-                |silence: Arc<Silence>| Some((ListedId::of_silence(&silence.id)?, silence));
+                |silence: Arc<Silence>| Some((EntryId::of_silence(&silence.id)?, silence));
             self.running = (
                 version,
                 shared.tables.silences.all(now).into_iter().filter_map(of_file).collect(),
@@ -85,7 +85,7 @@ impl ListedSilences {
 }
 
 /// Each live node, this one too, with the entries of its files.
-pub(crate) fn lists(cluster: &Cluster) -> Vec<(String, BTreeSet<ListedId>)> {
+pub(crate) fn lists(cluster: &Cluster) -> Vec<(String, BTreeSet<EntryId>)> {
     cluster
         .view()
         .present()
@@ -93,13 +93,13 @@ pub(crate) fn lists(cluster: &Cluster) -> Vec<(String, BTreeSet<ListedId>)> {
         .collect()
 }
 
-fn list_of(cluster: &Cluster, node: &str) -> BTreeSet<ListedId> {
+fn list_of(cluster: &Cluster, node: &str) -> BTreeSet<EntryId> {
     let record = cluster.read(kind::SILENCE_LIST, node.as_bytes());
     let list = record.and_then(|record| body::decode::<SilenceListBody>(&record.body).ok());
-    list.unwrap_or_default().entries.into_iter().map(ListedId).collect()
+    list.unwrap_or_default().entries.into_iter().map(EntryId).collect()
 }
 
-fn create(shared: &Shared, entry: &Listed, occurrence: &Occurrence, now: Timestamp) {
+fn create(shared: &Shared, entry: &FileSilence, occurrence: &Occurrence, now: Timestamp) {
     let created = shared.cluster.put(|writer| {
         let silence = entry.missing(occurrence, now, |id| shared.tables.silences.stored(id))?;
         let expires_at = silence.expires_at(shared.options.data_retention);
@@ -113,7 +113,7 @@ fn create(shared: &Shared, entry: &Listed, occurrence: &Occurrence, now: Timesta
 
 fn end(shared: &Shared, id: &str, now: Timestamp) {
     let ended = shared.cluster.put(|writer| {
-        let ended = listed::unlisted(&*shared.tables.silences.get(id, now)?, now)?;
+        let ended = file_silences::unlisted(&*shared.tables.silences.get(id, now)?, now)?;
         // Rank 1: ended by hand, on a node whose clock is ahead.
         let (stamp, _) =
             shared.tables.silences.stamp(id.as_bytes()).filter(|(stamp, _)| stamp.rank == 0)?;

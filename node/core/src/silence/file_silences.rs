@@ -25,9 +25,9 @@ const GENERATIONS: u16 = 0x1000;
 
 /// Identifies an entry of a file: 60 bits of a hash of all that it says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ListedId(pub u64);
+pub struct EntryId(pub u64);
 
-impl ListedId {
+impl EntryId {
     /// That of an entry with this hash.
     #[must_use]
     pub fn of_hash(hash: u64) -> Self {
@@ -52,9 +52,9 @@ impl ListedId {
 
 /// An entry of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct FileSilence {
     /// Its identity.
-    pub id: ListedId,
+    pub id: EntryId,
     /// Which alerts.
     pub matchers: Matchers,
     /// Who answers for it.
@@ -65,7 +65,7 @@ pub struct Listed {
     pub schedule: Schedule,
 }
 
-impl Listed {
+impl FileSilence {
     /// The silence to make for an occurrence; `None` if it is `stored`, whatever people have done to it.
     pub fn missing(
         &self,
@@ -103,23 +103,23 @@ pub fn unlisted(silence: &Silence, now: Timestamp) -> Option<Silence> {
 /// [`UNLISTED_GRACE`].
 #[derive(Debug, Default)]
 pub struct Removals {
-    removed_here: BTreeSet<ListedId>,
-    unlisted_since: BTreeMap<ListedId, Timestamp>,
+    removed_here: BTreeSet<EntryId>,
+    unlisted_since: BTreeMap<EntryId, Timestamp>,
 }
 
 impl Removals {
     /// Notes entries that this node no longer lists.
-    pub fn remove(&mut self, entries: impl Iterator<Item = ListedId>) {
+    pub fn remove(&mut self, entries: impl Iterator<Item = EntryId>) {
         self.removed_here.extend(entries);
     }
 
     /// Of the entries with `running` silences, those whose silences end now. `listed` is what all live nodes list.
     pub fn take_due(
         &mut self,
-        running: &BTreeSet<ListedId>,
-        listed: &BTreeSet<ListedId>,
+        running: &BTreeSet<EntryId>,
+        listed: &BTreeSet<EntryId>,
         now: Timestamp,
-    ) -> BTreeSet<ListedId> {
+    ) -> BTreeSet<EntryId> {
         let before = std::mem::take(&mut self.unlisted_since);
         self.removed_here.retain(|entry| running.contains(entry));
         let mut due = BTreeSet::new();
@@ -141,18 +141,18 @@ mod tests {
 
     #[test]
     fn only_identities_of_files_name_an_entry() {
-        let entry = ListedId::of_hash(0x0123_4567_89ab_cdef);
+        let entry = EntryId::of_hash(0x0123_4567_89ab_cdef);
         let id = entry.silence_id(2, Timestamp::from_second(255).unwrap());
         assert_eq!(id, "01234567-89ab-8cde-8002-0000000000ff");
-        assert_eq!(ListedId::of_silence(&id), Some(entry));
+        assert_eq!(EntryId::of_silence(&id), Some(entry));
         for other in ["01234567-89ab-4cde-8002-0000000000ff", "", "éééééééééé"] {
-            assert_eq!(ListedId::of_silence(other), None);
+            assert_eq!(EntryId::of_silence(other), None);
         }
     }
 
     #[test]
     fn an_entry_ends_at_once_where_it_was_removed_and_later_elsewhere() {
-        let (one, none) = (BTreeSet::from([ListedId(1)]), BTreeSet::new());
+        let (one, none) = (BTreeSet::from([EntryId(1)]), BTreeSet::new());
         let at = |graces| time::add(Timestamp::UNIX_EPOCH, UNLISTED_GRACE * graces);
         let mut removals = Removals::default();
         removals.remove(one.iter().copied());
