@@ -84,8 +84,8 @@ pub(crate) struct Backend {
 #[derive(Debug, Default)]
 struct BackendState {
     down: bool,
-    looks_split_since_ms: Option<u64>,
-    split: bool,
+    looks_partitioned_since_ms: Option<u64>,
+    is_partitioned: bool,
     downs: u64,
     changed_ms: u64,
     down_ms: u64,
@@ -272,20 +272,22 @@ impl Backend {
 
     /// Whether the alert nodes have just split: each is in a complete cluster, yet not all in the same. True once for each split.
     /// It looks the same while a node restarts, so it must last, with all checks passing, until each node was checked twice more.
-    pub(crate) fn has_just_split(&self, now_ms: u64) -> bool {
+    pub(crate) fn has_new_partition(&self, now_ms: u64) -> bool {
         let is_complete = |s: &Arc<Server>| {
             s.complete_cluster.load(Relaxed) > 0 && s.snapshot(now_ms).last_check() != Some(false)
         };
         let mut nodes = self.usable().filter(|s| s.is_alert_node.load(Relaxed)).peekable();
-        let looks_split =
+        let looks_partitioned =
             nodes.peek().is_some() && nodes.all(is_complete) && !self.is_one_cluster();
         let interval = self.usable().map(|s| s.check.interval).max().unwrap_or_default();
         let mut state = self.state.lock();
-        let since_ms = looks_split.then(|| state.looks_split_since_ms.unwrap_or(now_ms));
-        state.looks_split_since_ms = since_ms;
+        let since_ms =
+            looks_partitioned.then(|| state.looks_partitioned_since_ms.unwrap_or(now_ms));
+        state.looks_partitioned_since_ms = since_ms;
         let lasted = |since_ms| u128::from(now_ms.saturating_sub(since_ms));
-        let split = since_ms.is_some_and(|since_ms| lasted(since_ms) > 2 * interval.as_millis());
-        !std::mem::replace(&mut state.split, split) && split
+        let is_partitioned =
+            since_ms.is_some_and(|since_ms| lasted(since_ms) > 2 * interval.as_millis());
+        !std::mem::replace(&mut state.is_partitioned, is_partitioned) && is_partitioned
     }
 
     /// Updates whether the backend is up; true for a change.
@@ -402,7 +404,7 @@ mod tests {
             let cluster = ClusterView { live: size, known: size, ready: true };
             pool.servers[at].check_ends(result(status), Some(cluster), 0);
         };
-        let reports = |times: [u64; 3]| times.map(|s| pool.has_just_split(s * 1000));
+        let reports = |times: [u64; 3]| times.map(|s| pool.has_new_partition(s * 1000));
         [2, 2, 3].into_iter().enumerate().for_each(|(at, n)| check(at, CheckStatus::L7Ok, n));
         assert_eq!(reports([0, 10, 20]), [false; 3], "c has left, and was not checked since");
         check(2, CheckStatus::L4Connection, 0);

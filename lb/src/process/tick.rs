@@ -99,7 +99,7 @@ fn sample_load(lb: &Balancer, now_ms: u64) {
 fn step_histories(lb: &Balancer, now_ms: u64) {
     for backend in &lb.topology.load().backends {
         backend.history.step(&backend.counters);
-        if backend.has_just_split(now_ms) {
+        if backend.has_new_partition(now_ms) {
             let name = &backend.options.name;
             tracing::warn!(
                 backend = %name,

@@ -291,7 +291,7 @@ async fn a_killed_node_is_dead_soon_and_the_ranks_move() {
     a.until("c dead", |view| view.live == 2).await;
     b.until("c dead", |view| view.live == 2).await;
     assert_eq!(a.state_of("c"), Some(MemberState::Dead));
-    assert!(a.cluster.view().split);
+    assert!(a.cluster.view().is_partitioned);
     let ranks = [&a, &b].map(|node| node.cluster.rank(b"group").own);
     assert_eq!(ranks.iter().sum::<usize>(), 1);
     let outcome = a.write(Durability::Silences, "after").await;
@@ -306,7 +306,7 @@ async fn a_node_that_leaves_is_not_dead() {
     a.until("c left", |view| view.live == 2).await;
     assert_eq!(a.state_of("c"), Some(MemberState::Left));
     b.until("c left", |view| view.live == 2).await;
-    assert!(!a.cluster.view().split);
+    assert!(!a.cluster.view().is_partitioned);
 }
 
 #[tokio::test]
@@ -351,7 +351,7 @@ async fn a_name_that_does_not_resolve_is_waited_for() {
     let a = Options { settle_timeout, resolve_timeout, peers, ..options("a", &[]) };
     let a = start(a).await;
     assert!(!a.cluster.ready().borrow().is_ready());
-    assert!(a.cluster.view().known == 2 && a.cluster.view().split);
+    assert!(a.cluster.view().known == 2 && a.cluster.view().is_partitioned);
     a.ready().await;
 }
 
@@ -414,8 +414,8 @@ async fn two_behind_proxies(shape: impl Fn(Options) -> Options) -> ([Node; 2], [
 async fn a_partition_is_noticed_and_heals() {
     let ([a, b], proxies) = two_behind_proxies(probe_fast).await;
     proxies.iter().for_each(Proxy::cut);
-    a.until("b unreachable", |view| view.live == 1 && view.split).await;
-    b.until("a unreachable", |view| view.live == 1 && view.split).await;
+    a.until("b unreachable", |view| view.live == 1 && view.is_partitioned).await;
+    b.until("a unreachable", |view| view.live == 1 && view.is_partitioned).await;
     assert_eq!(a.state_of("b"), Some(MemberState::Unreachable));
     assert_eq!(a.cluster.facts().health_score, 1);
     // Both sides go on alone.

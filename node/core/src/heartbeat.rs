@@ -66,7 +66,7 @@ pub struct OverdueObservation {
     /// Since when it finds it overdue.
     pub since: Timestamp,
     /// When it last missed a node that may have taken posts.
-    pub split_at: Option<Timestamp>,
+    pub partitioned_at: Option<Timestamp>,
 }
 
 impl HeartbeatSource {
@@ -131,10 +131,11 @@ impl HeartbeatSource {
         doubt: OverdueObservation,
         now: Timestamp,
     ) -> bool {
-        let is_over = |split_at| coverage.grace < time::since(now, split_at);
+        let is_over = |partitioned_at| coverage.grace < time::since(now, partitioned_at);
         self.heartbeat.is_none_or(|beat| resolution::has_ended(&beat, coverage, now))
             && coverage.ingest_gap.is_none()
-            && (doubt.split_at.is_none_or(is_over) || DOUBT_MAX <= time::since(now, doubt.since))
+            && (doubt.partitioned_at.is_none_or(is_over)
+                || DOUBT_MAX <= time::since(now, doubt.since))
     }
 }
 
@@ -148,7 +149,7 @@ mod tests {
     }
 
     /// The minute in which a heartbeat that ends in minute 4 is reported, with a split until that minute.
-    fn raised(split_until: Option<i64>) -> Option<i64> {
+    fn raised(partitioned_until: Option<i64>) -> Option<i64> {
         let heartbeat = Some(Times::new(at(0), at(4), EndKind::ValidUntil, at(0)));
         let source = HeartbeatSource {
             labels: Labels::default(),
@@ -162,7 +163,7 @@ mod tests {
         (0..200).find(|minute| {
             let doubt = OverdueObservation {
                 since: at(4),
-                split_at: split_until.map(|until| at(until.min(*minute))),
+                partitioned_at: partitioned_until.map(|until| at(until.min(*minute))),
             };
             source.change(&coverage, doubt, at(*minute)).is_some()
         })

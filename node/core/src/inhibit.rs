@@ -323,12 +323,12 @@ mod tests {
         inhibitor.update(resolved.fingerprint(), &resolved, &times(20, true));
         let by =
             |coverage: IngestCoverage| inhibitor.inhibited_by(&labels("b=1"), at(100), &coverage);
-        let split = |grace| {
+        let partitioned = |grace| {
             let grace = Duration::from_secs(grace);
-            IngestCoverage { split: true, grace, ..IngestCoverage::COMPLETE }
+            IngestCoverage { is_partitioned: true, grace, ..IngestCoverage::COMPLETE }
         };
         assert_eq!(by(IngestCoverage::COMPLETE), None);
-        assert_eq!(by(split(300)), None);
+        assert_eq!(by(partitioned(300)), None);
         let after_gap = |over_at| {
             let ingest_gap =
                 IngestGap { began_at: at(0), over_at: at(over_at), grace_until: at(101) };
@@ -377,7 +377,7 @@ mod tests {
         fn index_agrees_with_a_search_through_all_sources(
             rules in proptest::collection::vec(any_rule(), 1..4),
             changes in proptest::collection::vec((alert(), 0..50_i64, 0..20_i64, any::<bool>()), 1..12),
-            (split, grace, ingest_gap) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
+            (is_partitioned, grace, ingest_gap) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
             target in alert(),
             (settled, alone, last_post) in (0..6_usize, any::<bool>(), -130..-90_i64),
         ) {
@@ -400,7 +400,7 @@ mod tests {
             }
             let target = labels(&target);
             let ingest_gap = ingest_gap.map(|(began, over, until)| IngestGap { began_at: at(began), over_at: at(over), grace_until: at(until) });
-            let coverage = IngestCoverage { split, ingest_gap, alone, last_post: at(last_post), grace: Duration::from_secs(grace) };
+            let coverage = IngestCoverage { is_partitioned, ingest_gap, alone, last_post: at(last_post), grace: Duration::from_secs(grace) };
             let expected = rules.iter().find_map(|rule| {
                 let two_sided = rule.source.matches(&target);
                 all.iter()

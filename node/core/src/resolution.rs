@@ -24,7 +24,7 @@ const INHIBITION_GRACE: Duration = Duration::from_secs(2 * 60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IngestCoverage {
     /// Some members are missing; they may take posts.
-    pub split: bool,
+    pub is_partitioned: bool,
     /// No other member is live.
     pub alone: bool,
     /// When this node took a post last, or started.
@@ -49,7 +49,7 @@ pub struct IngestGap {
 impl IngestCoverage {
     /// That of a node which has missed no post.
     pub const COMPLETE: Self = Self {
-        split: false,
+        is_partitioned: false,
         alone: false,
         last_post: Timestamp::MAX,
         ingest_gap: None,
@@ -59,7 +59,7 @@ impl IngestCoverage {
     /// Whether every alert ends at its own end.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        !self.split && self.ingest_gap.is_none()
+        !self.is_partitioned && self.ingest_gap.is_none()
     }
 
     /// Whether the alert may have been posted while no node could take the post.
@@ -68,8 +68,8 @@ impl IngestCoverage {
         self.ingest_gap.is_some_and(|ingest_gap| ingest_gap.may_hide_posts_of(alert))
     }
 
-    fn end_while_split(&self, end: Timestamp) -> Timestamp {
-        if !self.split {
+    fn end_in_partition(&self, end: Timestamp) -> Timestamp {
+        if !self.is_partitioned {
             return end;
         }
         let until = time::add(end, self.grace);
@@ -102,7 +102,7 @@ pub fn end(alert: &Times, coverage: &IngestCoverage) -> Timestamp {
     }
     let ingest_gap = coverage.ingest_gap.filter(|ingest_gap| ingest_gap.may_hide_posts_of(alert));
     let after_gap = ingest_gap.map_or(end, |ingest_gap| ingest_gap.grace_until);
-    coverage.end_while_split(end).max(after_gap)
+    coverage.end_in_partition(end).max(after_gap)
 }
 
 /// Whether posts that were missed may put off the alert's end.
@@ -163,7 +163,7 @@ mod tests {
 
     fn split(alone: bool, last_post: i64) -> IngestCoverage {
         IngestCoverage {
-            split: true,
+            is_partitioned: true,
             alone,
             last_post: at(last_post),
             ingest_gap: None,
@@ -222,7 +222,11 @@ mod tests {
         check(coverage, expiring(0, 99), 99);
         check(coverage, expiring(101, 110), 110);
         check(coverage, expiring(0, 300), 300);
-        check(IngestCoverage { split: true, grace: GRACE, ..coverage }, expiring(0, 100), 400);
+        check(
+            IngestCoverage { is_partitioned: true, grace: GRACE, ..coverage },
+            expiring(0, 100),
+            400,
+        );
     }
 
     #[test]
@@ -278,9 +282,9 @@ mod tests {
 
     fn coverage() -> impl Strategy<Value = IngestCoverage> {
         let facts = (any::<bool>(), any::<bool>(), moment(), proptest::option::of(ingest_gap()));
-        (facts, 0..90_u64).prop_map(|((split, alone, last_post, ingest_gap), minutes)| {
+        (facts, 0..90_u64).prop_map(|((is_partitioned, alone, last_post, ingest_gap), minutes)| {
             let grace = Duration::from_secs(minutes * 60);
-            IngestCoverage { split, alone, last_post, ingest_gap, grace }
+            IngestCoverage { is_partitioned, alone, last_post, ingest_gap, grace }
         })
     }
 
@@ -291,7 +295,7 @@ mod tests {
             ..ingest_gap
         };
         vec![
-            IngestCoverage { split: false, ..coverage },
+            IngestCoverage { is_partitioned: false, ..coverage },
             IngestCoverage { alone: false, ..coverage },
             IngestCoverage { last_post: time::add(coverage.last_post, later), ..coverage },
             IngestCoverage { ingest_gap: None, ..coverage },
@@ -314,7 +318,7 @@ mod tests {
 
         #[test]
         fn complete_evidence_prolongs_nothing(alert in alert(), coverage in coverage()) {
-            let complete = IngestCoverage { split: false, ingest_gap: None, ..coverage };
+            let complete = IngestCoverage { is_partitioned: false, ingest_gap: None, ..coverage };
             prop_assert!(complete.is_complete());
             prop_assert_eq!(end(&alert, &complete), alert.ends_at);
         }
@@ -335,7 +339,7 @@ mod tests {
             alert in alert(),
             coverage in coverage(),
         ) {
-            let cut_off = IngestCoverage { split: true, alone: true, ingest_gap: None, ..coverage };
+            let cut_off = IngestCoverage { is_partitioned: true, alone: true, ingest_gap: None, ..coverage };
             let known = IngestCoverage { alone: false, ..cut_off };
             if end(&alert, &known) < time::add(coverage.last_post, POSTS_MISSING_AFTER) {
                 prop_assert_eq!(end(&alert, &cut_off), end(&alert, &known));

@@ -83,7 +83,7 @@ pub(super) fn ha(app: &App) -> Response<Body> {
         "position": view.position,
         "live": view.live,
         "known": view.known,
-        "split": view.split,
+        "split": view.is_partitioned,
         "authenticated": facts.authenticated,
         "claimsInFlight": facts.claims_in_flight,
         "ungroupedRoutes": app.engine.config().ungrouped_routes(),

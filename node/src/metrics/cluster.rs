@@ -25,7 +25,7 @@ type ClusterValue = fn(&ClusterFacts, &View) -> f64;
 /// Gauges that are one number.
 const GAUGES: [(&str, &str, ClusterValue); 6] = [
     ("tocsin_cluster_split", "1 while a member that has not left is not live.", |_, view| {
-        flag(view.split)
+        flag(view.is_partitioned)
     }),
     ("tocsin_cluster_authenticated", "1 if peers need a secret or a certificate.", |facts, _| {
         flag(facts.authenticated)

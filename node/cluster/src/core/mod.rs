@@ -281,7 +281,7 @@ impl Core {
         let value = f(&mut members, now);
         members.tick(now).iter().for_each(|change| self.member_changed(change));
         let mut view = members.view(now);
-        view.split |= self.net.rounds.lacks_records(now);
+        view.is_partitioned |= self.net.rounds.lacks_records(now);
         let keeps_ranks = have_same_ranks(&self.view.borrow(), &view);
         self.view.send_if_modified(|current| {
             let differs = **current != view;

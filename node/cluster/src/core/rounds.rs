@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::base::mono;
-use crate::members::member::{SPLIT_FOR, StatusChange};
+use crate::members::member::{PARTITIONED_FOR, StatusChange};
 use crate::members::view::MemberState;
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ impl Rounds {
     pub(crate) fn lacks_records(&self, now: Duration) -> bool {
         self.marks.lock().values().any(|mark| {
             mark.returned_at
-                .is_some_and(|at| mark.begun < Some(at) && now.saturating_sub(at) < SPLIT_FOR)
+                .is_some_and(|at| mark.begun < Some(at) && now.saturating_sub(at) < PARTITIONED_FOR)
         })
     }
 
@@ -133,7 +133,7 @@ mod tests {
         becomes(Some(MemberState::Unreachable), MemberState::Live);
         rounds.clear_due();
         assert!(lacks(), "notifications no longer wait, and it has records still");
-        assert!(!rounds.lacks_records(mono::now() + SPLIT_FOR));
+        assert!(!rounds.lacks_records(mono::now() + PARTITIONED_FOR));
         rounds.finished("a", mono::now());
         assert!(!lacks());
         becomes(Some(MemberState::Unreachable), MemberState::Live);

@@ -61,7 +61,7 @@ pub(super) async fn sync_periodically(core: &Core) {
 
         let view = Arc::clone(&core.view.borrow());
         let is_due = core.options.pushpull_interval <= now.duration_since(last);
-        if !is_due && !view.split && !view.members.iter().any(|member| member.is_one_way) {
+        if !is_due && !view.is_partitioned && !view.members.iter().any(|member| member.is_one_way) {
             continue;
         }
 

@@ -70,11 +70,11 @@ mod tests {
         assert_eq!(members.heard_recently("b", secs(399)), Some(secs(299)));
         assert_eq!(members.heard_recently(&info.address, secs(399)), Some(secs(299)));
         assert_eq!(members.heard_recently("b", secs(400)), None);
-        assert!(members.view(secs(400)).split);
+        assert!(members.view(secs(400)).is_partitioned);
 
         let addresses = Vec::from_iter(members.addresses_of("b", secs(400)));
         assert_eq!(members.forget("b", &addresses), ["127.0.0.1:2"]);
-        assert!(!members.view(secs(400)).split);
+        assert!(!members.view(secs(400)).is_partitioned);
 
         members.opened(ConnectionKind::ControlIn, &info, secs(401)).unwrap();
         assert_eq!(members.view(secs(401)).known, 2);

@@ -15,7 +15,7 @@ use super::owner;
 use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
 
 /// A member that is not live, or whose records have not come since it is back, makes the cluster split for this long.
-pub(crate) const SPLIT_FOR: Duration = Duration::from_secs(3600);
+pub(crate) const PARTITIONED_FOR: Duration = Duration::from_secs(3600);
 /// An offset is uncertain by half its round trip. A Ping that a partition held up measures nothing.
 const OFFSET_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 
@@ -332,7 +332,7 @@ impl Members {
         self.peers.retain(|_, peer| {
             !peer.lines.is_empty() || now.saturating_sub(peer.last_live) < forget
         });
-        self.unresolved.retain(|_, since| now.saturating_sub(*since) < SPLIT_FOR);
+        self.unresolved.retain(|_, since| now.saturating_sub(*since) < PARTITIONED_FOR);
         changes
     }
 
@@ -356,7 +356,7 @@ impl Members {
         let staying = members.iter().filter(|member| member.state != MemberState::Left).count();
         let missing = |peer: &Peer| {
             !matches!(peer.state, MemberState::Live | MemberState::Left)
-                && now.saturating_sub(peer.last_live) < SPLIT_FOR
+                && now.saturating_sub(peer.last_live) < PARTITIONED_FOR
         };
         let status = match (self.network, self.my_status.ready) {
             (false, _) => ClusterStatus::Disabled,
@@ -374,7 +374,7 @@ impl Members {
             position,
             live: live.len(),
             known: staying + unreached,
-            split: unreached > 0 || self.peers.values().any(missing),
+            is_partitioned: unreached > 0 || self.peers.values().any(missing),
             leading_config,
             ingest_gaps: statuses.map(|status| status.ingest_gap).collect(),
             members,
@@ -587,7 +587,7 @@ mod tests {
         assert_eq!(state(&members), Some(MemberState::Live));
         members.tick(secs(4));
         assert_eq!(state(&members), Some(MemberState::Unreachable));
-        assert!(members.view(secs(4)).split);
+        assert!(members.view(secs(4)).is_partitioned);
         assert_eq!(members.view(secs(4)).known, 2);
         assert_eq!(members.view(secs(4)).present().count(), 1);
     }
@@ -639,7 +639,7 @@ mod tests {
         members.left("b");
         members.tick(secs(1));
         let view = members.view(secs(1));
-        assert!(!view.split);
+        assert!(!view.is_partitioned);
         assert_eq!((view.live, view.known), (1, 1));
     }
 
@@ -677,10 +677,10 @@ mod tests {
     fn a_name_counts_as_known_until_it_resolves() {
         let mut members = members();
         members.expect_name("b.example:9094", secs(0));
-        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).split), (2, true));
+        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).is_partitioned), (2, true));
         assert_eq!(members.unresolved(), Some("b.example:9094"));
         members.resolved("b.example:9094");
-        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).split), (1, false));
+        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).is_partitioned), (1, false));
     }
 
     #[test]
@@ -698,7 +698,7 @@ mod tests {
         members.tick(secs(5));
         assert_eq!(state(&members), Some(MemberState::Left));
         let view = members.view(secs(5));
-        assert_eq!((view.live, view.known, view.split), (2, 2, false));
+        assert_eq!((view.live, view.known, view.is_partitioned), (2, 2, false));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::member::{Members, SPLIT_FOR};
+use super::member::{Members, PARTITIONED_FOR};
 
 impl Members {
     /// The missing addresses, and the configured names that have never resolved.
@@ -22,7 +22,7 @@ impl Members {
 
         absent
             .chain(self.addresses.expected())
-            .filter(|(_, since)| now.saturating_sub(*since) < SPLIT_FOR)
+            .filter(|(_, since)| now.saturating_sub(*since) < PARTITIONED_FOR)
             .map(|(address, _)| address)
             .filter(|address| !self.addresses.has_answered(*address) && !self.is_taken(*address))
             .collect()
@@ -57,7 +57,7 @@ mod tests {
 
     fn members() -> Members {
         let me = Member { address: at(1).to_string(), ..Member::new("a") };
-        let mut members = Members::new(me, true, Duration::from_secs(4), SPLIT_FOR);
+        let mut members = Members::new(me, true, Duration::from_secs(4), PARTITIONED_FOR);
         members.listening_since = Some(NOW);
         members
     }
@@ -77,13 +77,13 @@ mod tests {
     fn a_listed_address_is_missing_for_an_hour_or_until_a_node_answers() {
         let members = members();
         members.addresses.list("peers", &[at(1), at(2)], NOW);
-        members.addresses.list("peers", &[at(1), at(2)], NOW + SPLIT_FOR);
-        assert_eq!((members.view(NOW).known, members.view(NOW).split), (2, true));
-        assert!(!members.view(NOW + SPLIT_FOR).split);
+        members.addresses.list("peers", &[at(1), at(2)], NOW + PARTITIONED_FOR);
+        assert_eq!((members.view(NOW).known, members.view(NOW).is_partitioned), (2, true));
+        assert!(!members.view(NOW + PARTITIONED_FOR).is_partitioned);
 
         members.addresses.reach(at(2), "b", false);
         members.addresses.fail(at(2), "refused".into());
-        assert_eq!((members.view(NOW).known, members.view(NOW).split), (1, false));
+        assert_eq!((members.view(NOW).known, members.view(NOW).is_partitioned), (1, false));
 
         members.addresses.list("peers", &[], NOW);
         members.addresses.list("peers", &[at(2)], NOW);

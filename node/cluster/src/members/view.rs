@@ -178,7 +178,7 @@ pub struct View {
     pub known: usize,
     /// Whether reports of alerts may be missing here: a member that has not left is not live, or is back and its records have not come yet. For
     /// an hour at most.
-    pub split: bool,
+    pub is_partitioned: bool,
     /// Configuration hash of most live ready nodes.
     pub leading_config: Option<u64>,
     /// The latest ingest gap that each live member knows.
@@ -238,7 +238,7 @@ impl View {
     #[must_use]
     pub fn may_be_partitioned(&self) -> bool {
         let dead = self.members.iter().filter(|member| member.state == MemberState::Dead).count();
-        self.split && (dead == 0 || dead < self.failed())
+        self.is_partitioned && (dead == 0 || dead < self.failed())
     }
 
     /// The ingest gap after which sources still get time to repeat their alerts at `now_ms` (wall

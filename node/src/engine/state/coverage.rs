@@ -61,7 +61,7 @@ impl Shared {
             });
         IngestCoverage {
             // Dead members count too: behind a firewall that rejects, running peers look dead.
-            split: view.split,
+            is_partitioned: view.is_partitioned,
             alone: view.live <= 1,
             last_post: at(self.uptime.last_post_ms.load(Ordering::Relaxed))
                 .unwrap_or(self.uptime.started_at),

@@ -81,7 +81,7 @@ async fn an_ended_alert_does_not_return_when_a_peer_dies() {
     let [one, two] = two(&world).await;
     site_has_ended(&world, &[&one, &two]).await;
     two.kill().await;
-    world.until_members(&[&one], |node| node.view().split).await;
+    world.until_members(&[&one], |node| node.view().is_partitioned).await;
     site_stays_ended(&world, &[&one]).await;
 }
 
@@ -101,7 +101,7 @@ async fn an_ended_alert_does_not_return_when_no_more_posts_come() {
     let world = World::new().await;
     let [one, two] = two(&world).await;
     two.kill().await;
-    world.until_members(&[&one], |node| node.view().split).await;
+    world.until_members(&[&one], |node| node.view().is_partitioned).await;
     post(&one, &["Site/a"], 40).await;
     world.run(&[&one], hms(0, 6, 0)).await;
     one.fire(&["Other/a"]).await;
@@ -122,7 +122,7 @@ async fn nodes_that_miss_different_peers_notify_an_end_once() {
     let one = world.member("one", &[]).await;
     let two = world.member_missing("two", &[&one]).await;
     world.until_members(&[&one, &two], |node| node.view().live == 2).await;
-    assert_eq!([&one, &two].map(|node| node.view().split), [false, true]);
+    assert_eq!([&one, &two].map(|node| node.view().is_partitioned), [false, true]);
     let names = ["A/a", "B/a", "C/a", "D/a", "E/a", "F/a"];
     post(&one, &names, 40).await;
     world.run(&[&one, &two], hms(0, 15, 0)).await;

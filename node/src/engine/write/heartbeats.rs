@@ -38,7 +38,7 @@ const SOURCES_RESERVE: usize = SOURCES_MAX / 10;
 #[derive(Default)]
 pub(in crate::engine) struct Heartbeats {
     overdue_since: HashMap<Fingerprint, Timestamp>,
-    split_at: Option<Timestamp>,
+    partitioned_at: Option<Timestamp>,
     stalls: u64,
 }
 
@@ -49,7 +49,7 @@ impl Heartbeats {
         }
         let cluster = &shared.cluster;
         if cluster.view().may_be_partitioned() {
-            self.split_at = Some(now);
+            self.partitioned_at = Some(now);
         }
         let sources = sources(shared, now);
         Self::learn(shared, &sources, now);
@@ -65,7 +65,7 @@ impl Heartbeats {
             if HeartbeatState::Overdue <= source.pulse(now) {
                 self.overdue_since.insert(id, since);
             }
-            let doubt = OverdueObservation { since, split_at: self.split_at };
+            let doubt = OverdueObservation { since, partitioned_at: self.partitioned_at };
             match cluster.put(|writer| step(shared, writer, id, &coverage, doubt, now)) {
                 Some(HeartbeatState::Overdue) => warn!(
                     source = %source.labels,

@@ -775,8 +775,13 @@ mod tests {
         let [stays, _, expires] = [0, 1, 2].map(|at| table.put(&source(hosts[at], 300)));
         let alerts = Arc::clone(&table.alerts);
         let (last_post, grace) = (at(100), Duration::ZERO);
-        let coverage =
-            IngestCoverage { split: false, alone: false, last_post, ingest_gap: None, grace };
+        let coverage = IngestCoverage {
+            is_partitioned: false,
+            alone: false,
+            last_post,
+            ingest_gap: None,
+            grace,
+        };
         let sources = || {
             let source = |alert: AlertRef<'_>| alert.inhibited_by(at(100), &coverage);
             targets.map(|target| alerts.with(target, source).unwrap())
