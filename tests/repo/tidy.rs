@@ -319,7 +319,7 @@ fn every_file_says_what_it_holds() {
     }
 }
 
-const RECEIVERS: &str = "node/src/notify/receivers";
+const RECEIVERS: &str = "node/src/notify/integrations";
 
 /// The file with a receiver's settings and samples.
 fn receiver_file(kind: &str) -> PathBuf {

@@ -12,7 +12,7 @@ use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::time;
 
 use super::Config;
-use crate::notify::receivers::opsgenie;
+use crate::notify::integrations::opsgenie;
 use crate::notify::{Integration, Settings};
 
 /// Time intervals are compared at these steps, for eight days.

@@ -4,8 +4,8 @@
 //! knows routes, retries or the notification log.
 
 mod destination;
+pub mod integrations;
 pub(crate) mod receiver;
-pub mod receivers;
 mod support;
 
 use std::borrow::Cow;
@@ -30,10 +30,10 @@ use tracing::warn;
 use url::Url;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+pub(crate) use integrations::email::converse_with;
+pub use integrations::email::{PostponedMail, SmtpAccounts, SmtpLimits};
+pub use integrations::{KINDS, Settings};
 pub use receiver::{Integration, Receiver};
-pub(crate) use receivers::email::converse_with;
-pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
-pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::{hash as group_id, hex};
 pub use support::card_counts::CardCounts;
 pub use support::preview::FieldPreview;
@@ -53,7 +53,7 @@ use crate::message::{
     Alert, AlertStatus, ChatMarkup, Dialect, Kv, RenderBudgets, Situation, Templates, sample,
 };
 use crate::options::Style;
-use receivers::Sender;
+use integrations::Sender;
 use support::call::Call;
 use support::preview::Previewer;
 use support::purpose::Built;

@@ -116,7 +116,7 @@ fn read(block: &mut Block<'_>, global: &Global) -> Receiver {
     }
     let labels = labels(block, &name);
     let mut found = ReadIntegrations::default();
-    super::receivers::check_all(block, global, &mut found);
+    super::integrations::check_all(block, global, &mut found);
     if found.integrations.is_empty() {
         block.warn_if_blank(&found.keys, "this receiver notifies nobody");
     }

@@ -151,7 +151,7 @@ fn certificate() -> (String, String) {
 fn samples() -> String {
     let mut text = String::new();
     for kind in tocsin_node::notify::KINDS {
-        let module = format!("{}/node/src/notify/receivers/{kind}", env!("CARGO_MANIFEST_DIR"));
+        let module = format!("{}/node/src/notify/integrations/{kind}", env!("CARGO_MANIFEST_DIR"));
         let read = |ending| std::fs::read_to_string(format!("{module}{ending}"));
         let source = read(".rs").or_else(|_| read("/mod.rs")).expect("a receiver is one file");
         let key = format!("{kind}_configs:\n");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tocsin_testkit::free_address;
 
 use super::testing::*;
-use crate::notify::receivers::SAMPLES;
+use crate::notify::integrations::SAMPLES;
 use crate::notify::{Notifier, NotifierEnv};
 
 /// Longer than any attempt that ends.

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use serde_json::Value;
 
 use super::documented::documented;
-use crate::notify::receivers::SAMPLES;
+use crate::notify::integrations::SAMPLES;
 use crate::notify::testing::*;
 use crate::notify::{Batch, SendError, report};
 

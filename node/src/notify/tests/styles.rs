@@ -299,7 +299,7 @@ async fn the_style_leaves_set_keys_and_redefined_defaults_alone() {
 #[tokio::test]
 async fn every_chat_and_no_other_integration_takes_a_line() {
     let mut chats = Vec::new();
-    for sample in crate::notify::receivers::SAMPLES.iter().copied().flatten() {
+    for sample in crate::notify::integrations::SAMPLES.iter().copied().flatten() {
         let service = sample.service(sample.good(), false).await;
         if !service.notifier.is_chat() {
             continue;

@@ -6,7 +6,7 @@ use tocsin_testkit::Smtp;
 
 use crate::config_reader::tree::Tree;
 use crate::message::{Alert, FALLBACK_ANNOTATION};
-use crate::notify::receivers::SAMPLES;
+use crate::notify::integrations::SAMPLES;
 use crate::notify::support::tree::expand_readable;
 use crate::notify::testing::*;
 use crate::notify::{Batch, KINDS, NotifierEnv, SendError, Sent, WarningKind};

@@ -6,7 +6,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::testing::*;
 use crate::message::Templates;
-use crate::notify::receivers::SAMPLES;
+use crate::notify::integrations::SAMPLES;
 use crate::notify::{Batch, NotifierEnv, report};
 
 const CHATS: [&str; 8] =
