@@ -77,7 +77,7 @@ pub struct Row {
     /// The last episode for which firing became due.
     pub owed: Moment,
     /// The last episode for which firing was delivered or dropped.
-    pub told: Moment,
+    pub discharged: Moment,
     /// The last attempt that may have delivered firing.
     pub opened: Moment,
     /// Attempts up to this moment are superseded: by a resolution, or by the confirmed firing
@@ -283,11 +283,11 @@ impl Ledger {
 
 impl Row {
     fn is_known(&self) -> bool {
-        self.told == self.episode
+        self.discharged == self.episode
     }
 
     fn is_owed(&self) -> bool {
-        self.owed > self.told
+        self.owed > self.discharged
     }
 
     fn is_open(&self) -> bool {
@@ -306,7 +306,7 @@ impl Row {
 
     /// If the alert fires from now on, that is news.
     fn end_episode(&mut self, moment: Moment) {
-        if self.owed.max(self.told) == self.episode {
+        if self.owed.max(self.discharged) == self.episode {
             self.episode = moment.max(self.episode.next());
         }
     }
@@ -315,7 +315,7 @@ impl Row {
     fn waive(&mut self, moment: Moment) {
         if self.is_owed() {
             self.end_episode(moment);
-            self.told = self.owed;
+            self.discharged = self.owed;
         }
     }
 
@@ -323,7 +323,7 @@ impl Row {
         Self {
             episode: self.episode.max(other.episode),
             owed: self.owed.max(other.owed),
-            told: self.told.max(other.told),
+            discharged: self.discharged.max(other.discharged),
             opened: self.opened.max(other.opened),
             closed: self.closed.max(other.closed),
             touched: self.touched.max(other.touched),

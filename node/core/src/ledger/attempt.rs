@@ -82,7 +82,7 @@ impl Ledger {
                     row.owe();
                 }
                 if row.owed < moment {
-                    row.told = row.told.max(row.owed);
+                    row.discharged = row.discharged.max(row.owed);
                 }
             });
         }

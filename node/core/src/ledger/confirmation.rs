@@ -28,7 +28,7 @@ impl Ledger {
     #[must_use]
     pub fn has_lost(&self, hash: AlertHash, since: Timestamp) -> bool {
         let is_lost = |row: &Row| {
-            let was_listed = row.told > Moment::NEVER && row.notified < row.opened;
+            let was_listed = row.discharged > Moment::NEVER && row.notified < row.opened;
             row.is_known() || (was_listed && (row.is_open() || row.opened >= Moment::at(since)))
         };
 
@@ -64,8 +64,9 @@ impl Row {
         }
 
         // A muted or resolved alert is no longer known, but its last attempt has been confirmed.
-        let is_told = self.told > Moment::NEVER && (self.told >= self.closed || !self.is_owed());
-        if is_told && (self.told..=confirmed_at).contains(&self.opened) {
+        let is_discharged =
+            self.discharged > Moment::NEVER && (self.discharged >= self.closed || !self.is_owed());
+        if is_discharged && (self.discharged..=confirmed_at).contains(&self.opened) {
             self.opened
         } else {
             Moment::NEVER

@@ -104,10 +104,11 @@ impl Ledger {
     #[must_use]
     pub fn is_shown_firing(&self, hash: AlertHash) -> bool {
         let Some(row) = self.rows.get(&hash).filter(|row| row.is_open()) else { return false };
-        let is_told_since_close = row.told > Moment::NEVER && row.told >= row.closed;
+        let is_discharged_since_close =
+            row.discharged > Moment::NEVER && row.discharged >= row.closed;
 
         // A pin moves `closed` too, and then only the other two conditions can hold.
-        is_told_since_close
+        is_discharged_since_close
             || self.is_in_incident(hash)
             || self.has_notified(hash, Timestamp::UNIX_EPOCH)
     }

@@ -11,7 +11,7 @@ impl Ledger {
         }
 
         for row in self.rows.values() {
-            debug_assert!(row.told <= row.owed, "only a debt is discharged: {row:?}");
+            debug_assert!(row.discharged <= row.owed, "only a debt is discharged: {row:?}");
             debug_assert!(row.owed <= row.episode, "no later episode is owed: {row:?}");
         }
 

@@ -77,7 +77,7 @@ struct RowsBody {
     #[prost(uint64, tag = "3")]
     owed: u64,
     #[prost(uint64, tag = "4")]
-    told: u64,
+    discharged: u64,
     #[prost(uint64, tag = "5")]
     opened: u64,
     #[prost(uint64, tag = "6")]
@@ -136,7 +136,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
         hashes,
         episode: row.episode.0,
         owed: row.owed.0,
-        told: row.told.0,
+        discharged: row.discharged.0,
         opened: row.opened.0,
         closed: row.closed.0,
         touched: row.touched.0,
@@ -218,7 +218,7 @@ fn decode_row(rows: &RowsBody, confirmed_at: Moment) -> Row {
     let row = Row {
         episode: Moment(rows.episode),
         owed: Moment(rows.owed),
-        told: Moment(rows.told),
+        discharged: Moment(rows.discharged),
         opened: Moment(rows.opened),
         closed: Moment(rows.closed),
         touched: Moment(rows.touched),
@@ -283,10 +283,10 @@ mod tests {
             is_lost: false,
             data: BTreeMap::new(),
         };
-        let row = |[episode, owed, told, opened]: [u64; 4]| Row {
+        let row = |[episode, owed, discharged, opened]: [u64; 4]| Row {
             episode: Moment(episode),
             owed: Moment(owed),
-            told: Moment(told),
+            discharged: Moment(discharged),
             opened: Moment(opened),
             ..Row::default()
         };
