@@ -63,8 +63,8 @@ pub trait Table: Send + Sync + 'static {
     fn kept_until(&self, _record: &Record, _now_ms: i64) -> Option<i64> {
         None
     }
-    /// For kinds whose records are repeated with a later end: the bytes at the start of the body
-    /// that a repeat does not change. The log stores them once for each segment.
+    /// For kinds whose records are resent with a later end: the bytes at the start of the body
+    /// that a resend does not change. The log stores them once for each segment.
     fn fixed_len(&self, _body: &[u8]) -> Option<usize> {
         None
     }

@@ -82,7 +82,7 @@ pub struct Arrival {
 pub struct Reading {
     /// The times to store.
     pub times: Times,
-    /// The post repeats a stored resolution, so a simultaneous write on another node must win.
+    /// The post resends a stored resolution, so a simultaneous write on another node must win.
     pub is_resend: bool,
     /// The alert's acknowledgements end, unless somebody has changed them after this time.
     pub ends_acknowledgements_before: Option<Timestamp>,
@@ -140,10 +140,10 @@ pub fn read(stored: Option<&Times>, post: &Post, arrival: &Arrival) -> Option<Re
         posted.continuity.missed_outage = stored.continuity.missed_outage;
     }
 
-    let repeats_resolution =
+    let resends_resolution =
         posted.is_resolved() && stored.is_resolved() && span.end <= Span::of(stored).end;
     Some(Reading {
-        is_resend: is_evaluator && repeats_resolution,
+        is_resend: is_evaluator && resends_resolution,
         lag: clock.advance.map(|_| time::since(now, span.end.at_face_value())),
         ..continue_alert(stored, &posted, post, arrival)
     })
@@ -436,11 +436,11 @@ fn merge(posted: &Times, stored: &Times, now: Timestamp) -> Times {
     };
 
     let is_inside = |at| stored.starts_at < at && at < stored_end;
-    // Grafana 12 resolves with the end as the start, and then repeats that post.
-    let repeats_end = posted.starts_at == stored_end && posted.ends_at == stored_end;
+    // Grafana 12 resolves with the end as the start, and then resends that post.
+    let resends_end = posted.starts_at == stored_end && posted.ends_at == stored_end;
     // The stored start may be that of an earlier outage which the slow clock has hidden.
     let begins_slow_outage = slow_post(posted).is_some() && stored.is_resolved();
-    let overlaps = is_inside(posted.starts_at) || is_inside(posted.ends_at) || repeats_end;
+    let overlaps = is_inside(posted.starts_at) || is_inside(posted.ends_at) || resends_end;
 
     if overlaps && !begins_slow_outage {
         // The firing posts have given the start, which a replica with a slow clock must not move.

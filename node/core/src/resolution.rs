@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn while_members_are_missing_sources_get_time_to_repeat_their_alerts() {
+    fn while_members_are_missing_sources_get_time_to_resend_their_alerts() {
         check(split(false, 0), expiring(0, 100), 400);
         check(split(false, -500), expiring(0, 100), 400);
         check(split(true, 281), expiring(0, 100), 400);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_ingest_gap_sources_get_time_to_repeat_their_alerts() {
+    fn after_an_ingest_gap_sources_get_time_to_resend_their_alerts() {
         let coverage = after_gap(99, 101, 250);
         check(coverage, expiring(0, 100), 250);
         check(coverage, resolved(expiring(0, 100)), 100);
@@ -354,7 +354,7 @@ mod tests {
         }
 
         #[test]
-        fn an_ingest_gap_prolongs_no_alert_that_was_repeated_since(
+        fn an_ingest_gap_prolongs_no_alert_that_was_resent_since(
             alert in alert(),
             coverage in coverage(),
             ingest_gap in ingest_gap(),

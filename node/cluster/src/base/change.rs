@@ -40,7 +40,7 @@ pub(crate) mod tests {
     use crate::base::record::Stamp;
 
     /// A record whose body is a text and its end, written at `now`; both in seconds.
-    pub(crate) fn repeated(key: u8, text: u8, now: i64, ends_at: i64) -> Record {
+    pub(crate) fn resent(key: u8, text: u8, now: i64, ends_at: i64) -> Record {
         Record {
             kind: 1,
             key: vec![key].into(),
@@ -50,7 +50,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Knows the bodies of [`repeated`].
+    /// Knows the bodies of [`resent`].
     fn fixed_len(body: &[u8]) -> Option<usize> {
         (body.len() == 408).then_some(400)
     }

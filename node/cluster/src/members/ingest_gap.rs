@@ -1,5 +1,5 @@
 //! Ingest gaps: after a time in which nodes may have missed reports of alerts, sources get time to
-//! repeat them, and expired alerts count as firing until then. Stored, so that a second start soon
+//! resend them, and expired alerts count as firing until then. Stored, so that a second start soon
 //! after the first one knows the whole ingest gap.
 
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ const CLOCKS_DIFFER_MS: i64 = 60_000;
 /// An ingest gap, in wall milliseconds. The default is never recent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IngestGap {
-    /// Until then sources get time to repeat their alerts.
+    /// Until then sources get time to resend their alerts.
     pub grace_until_ms: i64,
     /// Its end: the start of the node, or its waking. Only alerts received before it may have been
-    /// repeated in vain.
+    /// resent in vain.
     pub over_ms: i64,
     /// First of several starts in a row: the time without reports began before it.
     pub first_start_ms: i64,

@@ -241,7 +241,7 @@ impl View {
         self.is_partitioned && (dead == 0 || dead < self.failed())
     }
 
-    /// The ingest gap after which sources still get time to repeat their alerts at `now_ms` (wall
+    /// The ingest gap after which sources still get time to resend their alerts at `now_ms` (wall
     /// milliseconds); of several, the one with most time.
     #[must_use]
     pub fn ingest_gap(&self, now_ms: i64) -> Option<IngestGap> {

@@ -609,7 +609,7 @@ mod tests {
     use super::super::Loaded;
     use super::super::sizes::SEGMENTS_MAX;
     use super::*;
-    use crate::base::change::tests::{changes, repeated};
+    use crate::base::change::tests::{changes, resent};
     use crate::base::record::Stamp;
     use bytes::Bytes;
     use std::sync::mpsc;
@@ -719,32 +719,32 @@ mod tests {
     }
 
     #[test]
-    fn repeats_are_short_and_loaded_whole_also_before_a_torn_end() {
+    fn resends_are_short_and_loaded_whole_also_before_a_torn_end() {
         let dir = tempfile::tempdir().unwrap();
         let (log, _) = open(dir.path(), nothing());
-        let repeats = [0, 1, 2].map(|now| repeated(0, 0, now, now + 240));
-        repeats.iter().for_each(|repeat| append(&log, &[record(0), repeat.clone()]));
+        let resends = [0, 1, 2].map(|now| resent(0, 0, now, now + 240));
+        resends.iter().for_each(|resend| append(&log, &[record(0), resend.clone()]));
         drop(log);
         let path = dir::wal_path(dir.path(), 1);
         let bytes = fs::read(&path).unwrap();
         assert!(bytes.len() < 2 * 400, "{} bytes", bytes.len());
         let (found, whole) = loaded(dir.path());
-        assert_eq!((found.last(), whole), (Some(&repeats[2]), Loaded::default()));
+        assert_eq!((found.last(), whole), (Some(&resends[2]), Loaded::default()));
         fs::write(&path, &bytes[..bytes.len() - 3]).unwrap();
-        assert_eq!(loaded(dir.path()).0.last(), Some(&repeats[1]));
+        assert_eq!(loaded(dir.path()).0.last(), Some(&resends[1]));
     }
 
     #[test]
-    fn the_first_repeat_in_a_new_segment_is_whole() {
+    fn the_first_resend_in_a_new_segment_is_whole() {
         let dir = tempfile::tempdir().unwrap();
         let (log, _) = open(dir.path(), nothing());
-        append(&log, &[repeated(0, 0, 0, 240)]);
+        append(&log, &[resent(0, 0, 0, 240)]);
         fs::remove_file(dir::wal_path(dir.path(), 1)).unwrap();
-        log.append(changes(&[repeated(0, 0, 1, 241)]), None);
+        log.append(changes(&[resent(0, 0, 1, 241)]), None);
         wait_for_snapshot(&log);
-        append(&log, &[repeated(0, 0, 2, 242)]);
+        append(&log, &[resent(0, 0, 2, 242)]);
         drop(log);
-        assert_eq!(loaded(dir.path()), (vec![repeated(0, 0, 2, 242)], Loaded::default()));
+        assert_eq!(loaded(dir.path()), (vec![resent(0, 0, 2, 242)], Loaded::default()));
     }
 
     /// Many segments cause a snapshot, however large that is.

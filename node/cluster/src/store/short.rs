@@ -128,7 +128,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::change::tests::{changes, repeated};
+    use crate::base::change::tests::{changes, resent};
 
     fn batches(writes: &[Vec<Record>]) -> Vec<Bytes> {
         let mut writer = ShortWriter::default();
@@ -148,16 +148,16 @@ mod tests {
     /// Which of the writes of one key, each `(text, now, ends_at)`, are short.
     #[track_caller]
     fn check(writes: &[(u8, i64, i64)], expected: &str) {
-        let write = |&(text, now, ends_at)| vec![repeated(0, text, now, ends_at)];
+        let write = |&(text, now, ends_at)| vec![resent(0, text, now, ends_at)];
         let batches = batches(&Vec::from_iter(writes.iter().map(write)));
         let sign = |batch: &Bytes| if batch.len() < 400 { 's' } else { 'W' };
         assert_eq!(String::from_iter(batches.iter().map(sign)), expected);
     }
 
     #[test]
-    fn every_repeat_is_short_whatever_its_end() {
-        let repeats = Vec::from_iter((0..7).map(|minute| (0, minute * 60, minute * 60 + 240)));
-        check(&repeats, "Wssssss");
+    fn every_resend_is_short_whatever_its_end() {
+        let resends = Vec::from_iter((0..7).map(|minute| (0, minute * 60, minute * 60 + 240)));
+        check(&resends, "Wssssss");
         check(&[(0, 0, 240), (0, 1, 200), (0, 300, 7200)], "Wss");
     }
 
@@ -175,7 +175,7 @@ mod tests {
             // Stamps differ, and are not in the order of the writes.
             let mut node = 0;
             let mut record = |(key, text, now, ends_at)| {
-                let mut record = repeated(key, text, now, ends_at);
+                let mut record = resent(key, text, now, ends_at);
                 node += 1;
                 record.stamp.node = node;
                 record
@@ -198,7 +198,7 @@ mod tests {
             let mut reader = ShortReader::default();
             let length = u8::try_from(bytes.len()).unwrap();
             reader.collect([&[3 << 3 | 2, length][..], &bytes].concat().into());
-            reader.renewed(Record { body: Bytes::new(), ..repeated(0, 0, 0, 0) });
+            reader.renewed(Record { body: Bytes::new(), ..resent(0, 0, 0, 0) });
         }
     }
 }

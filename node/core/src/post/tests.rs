@@ -156,7 +156,7 @@ fn a_resolution_after_an_expiry_keeps_the_later_end() {
 }
 
 #[test]
-fn a_repeated_resolution_without_a_duration_keeps_the_start() {
+fn a_resent_resolution_without_a_duration_keeps_the_start() {
     let posts = [(1000, 1000, 1300), (1100, 1100, 1100), (1110, 1100, 1100), (1120, 1100, 1100)];
     let resolved = NEW.posts(Sender::GrafanaDataSource, &posts);
 
@@ -243,7 +243,7 @@ fn a_late_copy_of_a_firing_post_revives_nothing() {
 }
 
 #[test]
-fn only_an_evaluators_repeated_resolution_yields_to_other_writes() {
+fn only_an_evaluators_resent_resolution_yields_to_other_writes() {
     let resolved = NEW.evaluator(&[(0, 0, 240), (100, 0, 100)]).0;
     let yields = |sender, end| {
         read(resolved.as_ref(), &post(sender, Some(0), Some(end)), &arrival(175)).unwrap().is_resend

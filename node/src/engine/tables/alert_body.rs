@@ -293,7 +293,7 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
         if let Some(at) = continuity.relapsed_at {
             message::encode(21, &Time::from(at.get()), out);
         }
-        // Last, since a repeat moves them: see [`fixed_len`].
+        // Last, since a resend moves them: see [`fixed_len`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
             message::encode(tag, &Time::from(at), out);
         }
@@ -308,7 +308,7 @@ pub(in crate::engine) fn times_of(mut body: &[u8]) -> Option<Times> {
     decode_times(body).ok()
 }
 
-/// A repeated alert differs from its end on.
+/// A resent alert differs from its end on.
 pub(in crate::engine) fn fixed_len(body: &[u8]) -> Option<usize> {
     let mut rest = body;
     loop {
@@ -392,9 +392,9 @@ mod tests {
         let read = AlertParts::decode(&bytes).unwrap();
         assert_eq!((&read.labels[..], &read.annotations[..]), (&labels[..], &annotations[..]));
         assert_eq!((read.generator_url, read.times), ("http://p", times));
-        let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
-        let fixed = fixed_len(&repeat).unwrap();
-        assert_eq!(&repeat[..fixed], by_prost[..3].concat());
+        let resend = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
+        let fixed = fixed_len(&resend).unwrap();
+        assert_eq!(&resend[..fixed], by_prost[..3].concat());
     }
 
     #[test]

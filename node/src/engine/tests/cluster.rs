@@ -183,7 +183,7 @@ async fn a_reload_after_the_death_of_a_peer_repeats_no_resolved_alert() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_alert_reaches_each_peer() {
+async fn a_resent_alert_reaches_each_peer() {
     let world = World::new().await;
     let nodes = three(&world).await;
     let all: Vec<_> = nodes.iter().collect();

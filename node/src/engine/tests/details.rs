@@ -225,7 +225,7 @@ async fn a_later_end_replaces_and_brings_its_annotations() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeat_without_a_start_keeps_the_oldest() {
+async fn a_resend_without_a_start_keeps_the_oldest() {
     let site = Site::new(PLAIN).await;
     site.fire(json!([{"labels": {"alertname": "Down"}}])).await;
     site.run(1, 0).await;

@@ -82,7 +82,7 @@ async fn a_small_consumer_gets_in_behind_too_many_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn repeats_and_resolutions_are_accepted_at_the_limit() {
+async fn resends_and_resolutions_are_accepted_at_the_limit() {
     let (_world, node) = start().await;
     post(&node, runaway(0..200, 0)).await;
     assert_eq!(post(&node, runaway(0..90, 0)).await, "");
@@ -107,7 +107,7 @@ async fn resolved_alerts_hold_their_room_until_they_expire() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn repeats_cannot_outgrow_the_budget() {
+async fn resends_cannot_outgrow_the_budget() {
     let (world, node) = start().await;
     post(&node, runaway(0..90, 0)).await;
     let before = memory_when_grouped(&world, &node).await;

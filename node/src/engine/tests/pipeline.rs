@@ -300,7 +300,7 @@ async fn without_send_resolved_a_second_firing_is_notified_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alert_that_nobody_repeats_ends_by_itself() {
+async fn an_alert_that_nobody_resends_ends_by_itself() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -508,7 +508,7 @@ async fn an_alert_that_fires_again_after_a_reload_is_notified() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn short_repeats_do_not_forget_the_end() {
+async fn short_resends_do_not_forget_the_end() {
     let world = World::new().await;
     world.configure(&PLAIN.replace("repeat_interval: 4h", "repeat_interval: 1m"));
     let node = world.node().await;

@@ -29,7 +29,7 @@ fn alerts(node: &TestNode) -> Vec<(Labels, Labels, Times)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_alert_writes_some_60_bytes_and_has_its_last_times_after_a_restart() {
+async fn a_resent_alert_writes_some_60_bytes_and_has_its_last_times_after_a_restart() {
     let world = world().await;
     let node = world.node_on_real_files("one").await;
     let names = ["Down/a", "Down/b", "Down/c", "Down/d"];

@@ -17,7 +17,7 @@ use crate::engine::metrics::ApiVersion;
 use crate::engine::state::Shared;
 use crate::engine::state::limits::LimitKind;
 
-/// A repeat may always bring annotations of this size.
+/// A resend may always bring annotations of this size.
 const USUAL_ANNOTATIONS_MAX_BYTES: usize = 1 << 10;
 
 /// The decisions about the alerts of one post.
@@ -28,7 +28,7 @@ pub(super) struct Admission<'a> {
     version: ApiVersion,
     now: Timestamp,
     refused: BTreeMap<RefusalCause, RefusedAlerts>,
-    /// The consumer of a repeat whose annotations did not fit.
+    /// The consumer of a resend whose annotations did not fit.
     outgrown: Option<String>,
 }
 
@@ -74,7 +74,7 @@ impl<'a> Admission<'a> {
             .alerts
             .with(fingerprint, |stored| !fires || !stored.has_left_its_groups(self.now));
         if has_room == Some(true) {
-            return Some(self.repeat(fingerprint, alert));
+            return Some(self.resend(fingerprint, alert));
         }
 
         let consumer = AlertConsumer::among(&self.teams, &alert.labels);
@@ -148,8 +148,8 @@ impl<'a> Admission<'a> {
         })
     }
 
-    /// A repeat is always stored, but keeps the stored annotations if larger ones do not fit.
-    fn repeat(&mut self, fingerprint: Fingerprint, alert: Alert) -> Admitted {
+    /// A resend is always stored, but keeps the stored annotations if larger ones do not fit.
+    fn resend(&mut self, fingerprint: Fingerprint, alert: Alert) -> Admitted {
         if alert.annotations.text_len() <= USUAL_ANNOTATIONS_MAX_BYTES {
             return Admitted { alert, reserved_bytes: None };
         }

@@ -41,7 +41,7 @@ fn new_alerts_overtake_catch_ups_under_a_rate_limit() {
 }
 
 #[test]
-fn a_storm_of_new_alerts_does_not_stop_repeats() {
+fn a_storm_of_new_alerts_does_not_stop_resends() {
     let mut scenario = firing(1, 1, 10 * SECOND);
     scenario.config.routes[0].repeat_interval = 10 * SECOND;
     scenario.faults = vec![receiver(Behaviour::Throttle, seconds(0, 120))];
