@@ -27,7 +27,7 @@ use crate::members::member::Members;
 use crate::members::metrics::Counts;
 use crate::members::view::{Member, Ready};
 use crate::state::{Merged, State, Table};
-use crate::store::{Identity, Lock, Log, NoStore, Source, Store, StoreCounts};
+use crate::store::{Identity, Lock, NoStore, Source, Store, StoreCounts, Wal};
 use crate::wire::network::Network;
 use crate::writes::claim::Claims;
 use crate::writes::wait::Deadlines;
@@ -55,7 +55,7 @@ fn open_store(
     let now_ms = clock.now().as_millisecond();
     let (live, wall) = (Arc::clone(state), Arc::clone(clock));
     let source: Source = Arc::new(move |visit| live.each(wall.now().as_millisecond(), visit));
-    let log = load(state, now_ms, |load| Log::open(dir, options, load, source, counts))?;
+    let log = load(state, now_ms, |load| Wal::open(dir, options, load, source, counts))?;
     let files = log.corrupt_files();
     if files > 0 {
         warn!(

@@ -4,11 +4,11 @@ mod activity;
 pub mod backup;
 mod dir;
 mod load;
-mod log;
 pub(crate) mod segment;
 mod short;
 mod sizes;
 mod snapshot;
+mod wal;
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::base::unreadable::UnreadableFiles;
 
 pub use dir::create_private_directory;
 pub(crate) use dir::{Identity, Lock, PEERS_FILE, replace};
-pub(crate) use log::Log;
+pub(crate) use wal::Wal;
 
 /// When a notice is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -44,7 +44,7 @@ const SNAPSHOT_EVERY: Duration = Duration::from_secs(15 * 60);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// The log of one data directory.
-pub(crate) struct Log {
+pub(crate) struct Wal {
     shared: Arc<Shared>,
     writer: Mutex<Option<JoinHandle<()>>>,
 }
@@ -78,7 +78,7 @@ struct Queue {
     closed: bool,
 }
 
-impl Log {
+impl Wal {
     /// Loads what `dir` holds into `visit`, which answers whether a record's key is new, then starts the writer. `source` gives the records for
     /// snapshots.
     /// # Errors
@@ -143,7 +143,7 @@ impl Log {
     }
 }
 
-impl Store for Log {
+impl Store for Wal {
     fn append(&self, changes: Vec<Change>, mut notice: Option<Notice>) {
         // The records are queued all the same, and written once the disk returns.
         if let Some(notice) = notice.take_if(|_| self.shared.activity.is_hung()) {
@@ -191,7 +191,7 @@ impl Store for Log {
     }
 }
 
-impl Drop for Log {
+impl Drop for Wal {
     fn drop(&mut self) {
         self.close();
     }
@@ -633,21 +633,21 @@ mod tests {
         StoreCounts::new(&Registry::new())
     }
 
-    fn open(dir: &Path, source: Source) -> (Log, Vec<Record>) {
+    fn open(dir: &Path, source: Source) -> (Wal, Vec<Record>) {
         let mut found = Vec::new();
         let mut visit = |record| {
             found.push(record);
             false
         };
-        let log = Log::open(dir, &Options::default(), &mut visit, source, counts());
+        let log = Wal::open(dir, &Options::default(), &mut visit, source, counts());
         (log.unwrap(), found)
     }
 
-    fn append(log: &Log, records: &[Record]) {
+    fn append(log: &Wal, records: &[Record]) {
         append_until(Stage::Synced, log, records);
     }
 
-    fn append_until(stage: Stage, log: &Log, records: &[Record]) {
+    fn append_until(stage: Stage, log: &Wal, records: &[Record]) {
         let (done, waiting) = mpsc::channel();
         let call = Box::new(move |ok| done.send(ok).unwrap());
         log.append(changes(records), Some(Notice { stage, call }));
@@ -827,7 +827,7 @@ mod tests {
     fn a_log_of_new_records_gets_no_snapshot_also_after_a_start() {
         let dir = tempfile::tempdir().unwrap();
         let open_as = |is_new: bool| {
-            Log::open(
+            Wal::open(
                 dir.path(),
                 &Options { sync: SyncMode::Off, ..Options::default() },
                 &mut |_| is_new,
@@ -889,7 +889,7 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(20);
 
-    fn wait_for_snapshot(log: &Log) {
+    fn wait_for_snapshot(log: &Wal) {
         eventually("a snapshot", LIMIT, || (log.facts().snapshots > 0).then_some(()));
     }
 
@@ -930,7 +930,7 @@ mod tests {
         let found = load::load(dir.path(), &UnreadableFiles::default(), &mut |_| {}).unwrap();
         let full = Err(io::ErrorKind::StorageFull.into());
         let log =
-            Log::start(dir.path(), &Options::default(), &found, full, source, counts()).unwrap();
+            Wal::start(dir.path(), &Options::default(), &found, full, source, counts()).unwrap();
         wait_for_snapshot(&log);
         assert!(log.facts().healthy && log.shared.counts.errors.get() == 1);
         append(&log, &[record(3)]);
@@ -958,7 +958,7 @@ mod tests {
         assert_eq!(writer.until_maintenance(), SNAPSHOT_EVERY);
         writer.dirty = true;
         assert!(SNAPSHOT_EVERY / 2 < writer.until_maintenance());
-        let log = Log { shared, writer: Mutex::default() };
+        let log = Wal { shared, writer: Mutex::default() };
         std::thread::scope(|scope| {
             let taking = scope.spawn(move || writer.take().writes);
             // From then on it waits, or has returned with nothing.
