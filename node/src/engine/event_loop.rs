@@ -24,7 +24,7 @@ use super::delivery::{Deliveries, Finished, group_key_of};
 use super::flush::{Flush, is_large, report_removed};
 use super::handle::Handle;
 use super::state::groups::dispatch::GroupingContext;
-use super::state::horizons::MigrationWait;
+use super::state::milestones::MigrationWait;
 use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::FileSilences;

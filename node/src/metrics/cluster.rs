@@ -195,7 +195,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::LEDGER => "ledger".into(),
         kind::HEARTBEAT => "heartbeat".into(),
         kind::RELOAD => "reload".into(),
-        kind::HORIZON => "horizon".into(),
+        kind::MILESTONE => "horizon".into(),
         kind::CARDS => "cards".into(),
         other => other.to_string().into(),
     }

@@ -33,7 +33,7 @@ pub mod kind {
     /// What an integration is owed for a group; key: destination, integration and group.
     pub const LEDGER: Kind = 10;
     /// Times before which the cluster may lack alerts, or has evicted records; key: a text.
-    pub const HORIZON: Kind = 11;
+    pub const MILESTONE: Kind = 11;
     /// The times of the last cards to a Teams workflow; key: the SHA-256 of its URL, in
     /// hexadecimal.
     pub const CARDS: Kind = 12;

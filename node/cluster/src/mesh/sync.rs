@@ -37,9 +37,9 @@ pub(crate) struct Round {
     pub(crate) missing: Vec<(Kind, usize)>,
 }
 
-/// A kind comes before the kinds that refer to it. Horizons say which records have been evicted.
+/// A kind comes before the kinds that refer to it. Milestones include the cutoffs of eviction.
 fn order(kind: Kind) -> (usize, Kind) {
-    let first = [kind::HORIZON, kind::ALERT, kind::SILENCE, kind::LEDGER];
+    let first = [kind::MILESTONE, kind::ALERT, kind::SILENCE, kind::LEDGER];
 
     (first.iter().position(|one| *one == kind).unwrap_or(first.len()), kind)
 }

@@ -80,7 +80,7 @@ pub struct RecordFile {
     pub file: File,
     /// The length of the part that belongs to the state.
     pub bytes: u64,
-    /// Whether it has more than the horizons, which every start writes.
+    /// Whether it has more than the milestones, which every start writes.
     pub has_state: bool,
 }
 
@@ -95,7 +95,7 @@ pub fn open(storage: &Path) -> io::Result<Vec<RecordFile>> {
         let is_torn = |valid| Ok(is_being_written && !segment::is_damaged(&file.file, valid)?);
         let mut counts = RecordCounts::default();
         file.bytes = counts.scan(&file.name, &file.file, is_torn)?;
-        file.has_state = counts.0.iter().any(|(of, _)| *of != kind::HORIZON);
+        file.has_state = counts.0.iter().any(|(of, _)| *of != kind::MILESTONE);
     }
     Ok(files)
 }

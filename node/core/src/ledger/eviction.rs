@@ -1,4 +1,4 @@
-//! Ledgers in a cluster that has evicted past groups up to a *horizon*.
+//! Ledgers in a cluster that has evicted past groups up to a *cutoff*.
 //!
 //! A node that was away can bring back any earlier version of an evicted ledger. That version may
 //! cause a duplicate, but must never hide a later outage.
@@ -11,8 +11,8 @@ use crate::label::AlertHash;
 impl Ledger {
     /// A new ledger, whose episodes follow those of any ledger that was evicted.
     #[must_use]
-    pub fn after(horizon: Timestamp) -> Self {
-        Self { evicted: Moment::at(horizon), ..Self::default() }
+    pub fn after(cutoff: Timestamp) -> Self {
+        Self { evicted: Moment::at(cutoff), ..Self::default() }
     }
 
     /// Whether nothing has happened to the ledger, so that it need not be stored.
@@ -29,8 +29,8 @@ impl Ledger {
 
     /// The known alerts, sorted, whose resolution may have been evicted.
     #[must_use]
-    pub fn known_before(&self, horizon: Timestamp) -> Vec<AlertHash> {
-        let old = self.rows.iter().filter(|(_, row)| row.touched < Moment::at(horizon));
+    pub fn known_before(&self, cutoff: Timestamp) -> Vec<AlertHash> {
+        let old = self.rows.iter().filter(|(_, row)| row.touched < Moment::at(cutoff));
 
         old.filter(|(_, row)| row.is_known()).map(|(hash, _)| *hash).collect()
     }

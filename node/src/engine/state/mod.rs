@@ -3,10 +3,10 @@
 mod coverage;
 pub(super) mod event_data;
 pub(super) mod groups;
-pub(super) mod horizons;
 pub(super) mod ledgers;
 pub(super) mod limits;
 pub(in crate::engine) mod losses;
+pub(super) mod milestones;
 pub(super) mod mute;
 pub(super) mod owner_actions;
 mod shared;

@@ -1,6 +1,6 @@
-//! The horizons up to which the cluster has evicted finished records, to stay within its memory.
+//! The cutoffs up to which the cluster has evicted finished records, to stay within its memory.
 //!
-//! A horizon is a replicated record that only advances. Every node evicts what lies before it, and
+//! A cutoff is a replicated record that only advances. Every node evicts what lies before it, and
 //! refuses to take that back, so the nodes' digests stay equal.
 
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use tocsin_cluster::{Draft, OpaqueTable, Record, Stamp, Table, Writer, hlc_ms, k
 use tocsin_core::{time, timeline};
 use tocsin_service::clock::Clock;
 
-use super::horizons::HorizonTable;
+use super::milestones::MilestoneTable;
 use crate::options::Options;
 
 /// A finished ledger still prevents duplicates for this long.
 const PAST_GROUPS_KEPT: Duration = Duration::from_secs(2 * 3600);
 
-/// What has a horizon.
+/// What has a cutoff.
 #[derive(Clone, Copy)]
 pub(in crate::engine) enum Evictable {
     /// The delivery records of past groups, by their last write.
@@ -49,9 +49,13 @@ pub(in crate::engine) struct Evictions {
 }
 
 impl Evictions {
-    pub(super) fn new(horizons: &HorizonTable, clock: &Arc<dyn Clock>, options: &Options) -> Self {
+    pub(super) fn new(
+        milestones: &MilestoneTable,
+        clock: &Arc<dyn Clock>,
+        options: &Options,
+    ) -> Self {
         Self {
-            records: Arc::clone(&horizons.0),
+            records: Arc::clone(&milestones.0),
             clock: Arc::clone(clock),
             silences_kept: options.notify_max_delay,
             retention: options.data_retention,
@@ -76,8 +80,8 @@ impl Evictions {
         stamped_at.min(time::sub(expires_at, lifetime))
     }
 
-    /// The horizon as it is stored, and so the same on all nodes.
-    pub(in crate::engine) fn horizon(&self, what: Evictable) -> Option<Timestamp> {
+    /// The cutoff as it is stored, and so the same on all nodes.
+    pub(in crate::engine) fn cutoff(&self, what: Evictable) -> Option<Timestamp> {
         let (stamp, _) = self.records.stamp(what.key().as_bytes())?;
 
         Some(stamped_at(stamp))
@@ -96,7 +100,7 @@ impl Evictions {
 
     /// Finished records before this time are evicted.
     pub(in crate::engine) fn before(&self, what: Evictable) -> Option<Timestamp> {
-        Some(self.horizon(what)?.min(self.kept_since(what)))
+        Some(self.cutoff(what)?.min(self.kept_since(what)))
     }
 
     /// Whether a finished record is evicted, by its last write.
@@ -106,10 +110,10 @@ impl Evictions {
         })
     }
 
-    /// The horizon is the record's stamp, so the latest horizon wins.
+    /// The cutoff is the record's stamp, so the latest cutoff wins.
     pub(in crate::engine) fn advance(writer: &mut Writer<'_>, what: Evictable, to: Timestamp) {
         let draft = Draft {
-            kind: kind::HORIZON,
+            kind: kind::MILESTONE,
             key: what.key().into(),
             rank: 0,
             expires_at_ms: Timestamp::MAX.as_millisecond(),

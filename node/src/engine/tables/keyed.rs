@@ -52,7 +52,7 @@ impl<V> KeyedRows<V> {
         past.map(|row| row_bytes + heap_bytes(&row.value)).sum()
     }
 
-    /// The keys of the evicted rows: those before the horizon whose groups are not in `kept`.
+    /// The keys of the evicted rows: those before the cutoff whose groups are not in `kept`.
     pub(super) fn evicted_keys(&self, kept: &KeySet) -> impl Iterator<Item = String> + use<V> {
         let before = self.evictions.before(Evictable::PastGroups);
         let is_evicted = |row: &KeyedRow<V>| {

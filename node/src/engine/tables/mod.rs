@@ -7,11 +7,11 @@ mod attempts_body;
 pub(super) mod body;
 pub(super) mod evictions;
 pub(super) mod heartbeat_body;
-pub(super) mod horizons;
 mod joined;
 pub(super) mod keyed;
 pub(super) mod ledger;
 mod ledger_body;
+pub(super) mod milestones;
 pub(super) mod nflog;
 mod nflog_body;
 pub(super) mod notified;
@@ -33,8 +33,8 @@ use tocsin_service::clock::Clock;
 use alerts::AlertTable;
 use attempts::AttemptTable;
 use evictions::Evictions;
-use horizons::HorizonTable;
 use ledger::LedgerTable;
+use milestones::MilestoneTable;
 use nflog::LogTable;
 use notified::NotifiedTable;
 use reloads::ReloadTable;
@@ -55,7 +55,7 @@ pub struct Tables {
     pub(super) timelines: Arc<TimelineTable>,
     pub(super) heartbeats: Arc<OpaqueTable>,
     pub(super) reloads: Arc<ReloadTable>,
-    pub(super) horizons: HorizonTable,
+    pub(super) milestones: MilestoneTable,
     pub(super) evictions: Evictions,
     pub(super) group_keys: Arc<GroupKeys>,
 }
@@ -73,8 +73,8 @@ impl Tables {
     /// Empty tables.
     #[must_use]
     pub fn new(clock: &Arc<dyn Clock>, options: &Options) -> Self {
-        let horizons = HorizonTable::new();
-        let evictions = Evictions::new(&horizons, clock, options);
+        let milestones = MilestoneTable::new();
+        let evictions = Evictions::new(&milestones, clock, options);
 
         let group_keys = Arc::default();
         let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys, &evictions));
@@ -102,7 +102,7 @@ impl Tables {
             timelines: Arc::new(TimelineTable::new(&evictions)),
             heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
-            horizons,
+            milestones,
             evictions,
             group_keys,
         }
@@ -121,7 +121,7 @@ impl Tables {
             (kind::TIMELINE, Arc::clone(&self.timelines) as _),
             (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),
             (kind::RELOAD, Arc::clone(&self.reloads) as _),
-            (kind::HORIZON, Arc::clone(&self.horizons.0) as _),
+            (kind::MILESTONE, Arc::clone(&self.milestones.0) as _),
         ]
     }
 }

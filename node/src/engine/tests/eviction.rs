@@ -70,9 +70,9 @@ fn texts(world: &World) -> Vec<String> {
 
 /// Evicts every past group that may go, as a full share does.
 fn evict_past_groups(node: &TestNode) {
-    let horizon = node.shared.tables.evictions.kept_since(Evictable::PastGroups);
+    let cutoff = node.shared.tables.evictions.kept_since(Evictable::PastGroups);
 
-    node.shared.cluster.put(|writer| Evictions::advance(writer, Evictable::PastGroups, horizon));
+    node.shared.cluster.put(|writer| Evictions::advance(writer, Evictable::PastGroups, cutoff));
     node.shared.sweep();
 }
 

@@ -244,7 +244,7 @@ async fn a_refused_alert_is_not_caught_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_keeps_the_horizon_and_a_restore_moves_it() {
+async fn a_restart_keeps_the_milestone_and_a_restore_moves_it() {
     for is_restored in [false, true] {
         let (world, node) = start(|_| {}).await;
         node.stop().await;

@@ -61,9 +61,9 @@ impl LedgerView {
 
         if stored.is_none()
             && ledger.is_new()
-            && let Some(horizon) = tables.evictions.horizon(Evictable::PastGroups)
+            && let Some(cutoff) = tables.evictions.cutoff(Evictable::PastGroups)
         {
-            ledger = Ledger::after(horizon);
+            ledger = Ledger::after(cutoff);
         }
 
         let key = integration.entry_key(group_key);
@@ -77,8 +77,8 @@ impl LedgerView {
         tables: &Tables,
         alerts: &[Fingerprint],
     ) -> Vec<(AlertHash, Timestamp)> {
-        let horizon = tables.evictions.horizon(Evictable::PastGroups);
-        let known = horizon.map_or_default(|at| self.ledger.known_before(at));
+        let cutoff = tables.evictions.cutoff(Evictable::PastGroups);
+        let known = cutoff.map_or_default(|at| self.ledger.known_before(at));
         let mut outages = Vec::new();
         if known.is_empty() {
             return outages;

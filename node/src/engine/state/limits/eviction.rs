@@ -38,9 +38,9 @@ impl Fill {
         Self { entries, room: max_bytes / bytes.div_ceil(entries.max(1)).max(1) }
     }
 
-    /// The horizon that brings the entries down to three quarters of the room. A horizon that
+    /// The cutoff that brings the entries down to three quarters of the room. A cutoff that
     /// frees little is not worth a write.
-    fn horizon(self, mut finished: Vec<Timestamp>) -> Option<Timestamp> {
+    fn cutoff(self, mut finished: Vec<Timestamp>) -> Option<Timestamp> {
         let count = self.entries.saturating_sub(self.room / 4 * 3).min(finished.len());
         let last = count.checked_sub(1).filter(|_| count > self.room / 16)?;
 
@@ -87,7 +87,7 @@ impl Shared {
         let current_set = KeySet::from_iter(&current);
 
         let bytes = self.past_bytes(&current_set);
-        if bytes > share || tables.evictions.horizon(Evictable::PastGroups).is_some() {
+        if bytes > share || tables.evictions.cutoff(Evictable::PastGroups).is_some() {
             self.evict_ledgers(&current_set, bytes);
 
             let kept = KeySet::from_iter(current.iter().chain(&tables.ledgers.groups()));
@@ -117,7 +117,7 @@ impl Shared {
         let old = |before| past.iter().filter(move |(at, _)| *at < before);
 
         let fill = Fill::new(past.len(), bytes, self.options.memory.past_groups());
-        let before = self.advance_horizon(Evictable::PastGroups, fill, |before| {
+        let before = self.advance_cutoff(Evictable::PastGroups, fill, |before| {
             old(before).filter(|(_, key)| is_finished(key)).map(|(at, _)| *at).collect()
         });
         let Some(before) = before else { return };
@@ -137,7 +137,7 @@ impl Shared {
         let mut fill = Fill::new(timelines.len(), timelines.bytes(), self.options.memory.history());
         // The rest is for the alerts that arrive until the next sweep.
         fill.room = fill.room.min(TIMELINES_MAX) / 8 * 7;
-        let before = self.advance_horizon(Evictable::Timelines, fill, |before| {
+        let before = self.advance_cutoff(Evictable::Timelines, fill, |before| {
             finished(before).map(|(at, _)| at).collect()
         });
 
@@ -152,7 +152,7 @@ impl Shared {
     fn evict_silences(&self) {
         let silences = &self.tables.silences;
         let fill = Fill::new(silences.stored_len(), silences.stored_bytes(), self.silences_room());
-        let before = self.advance_horizon(Evictable::Silences, fill, |before| {
+        let before = self.advance_cutoff(Evictable::Silences, fill, |before| {
             silences.ended_before(before).into_iter().map(|(at, _)| at).collect()
         });
 
@@ -173,9 +173,9 @@ impl Shared {
         self.options.memory.silences() / 10 * 7
     }
 
-    /// Advances the horizon if there is no room, and returns the time before which records go.
+    /// Advances the cutoff if there is no room, and returns the time before which records go.
     /// `finished` gives the times of the finished entries before a time.
-    fn advance_horizon(
+    fn advance_cutoff(
         &self,
         what: Evictable,
         fill: Fill,
@@ -184,9 +184,9 @@ impl Shared {
         let evictions = &self.tables.evictions;
 
         if fill.entries > fill.room
-            && let Some(horizon) = fill.horizon(finished(evictions.kept_since(what)))
+            && let Some(cutoff) = fill.cutoff(finished(evictions.kept_since(what)))
         {
-            self.cluster.put(|writer| Evictions::advance(writer, what, horizon));
+            self.cluster.put(|writer| Evictions::advance(writer, what, cutoff));
         }
         evictions.before(what)
     }

@@ -1,4 +1,4 @@
-//! Sets the cluster's horizons, and says what follows from them.
+//! Sets the cluster's milestones, and says what follows from them.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use tocsin_core::time;
 
 use super::Shared;
 use crate::engine::tables::evictions::{Evictable, stamped_at};
-use crate::engine::tables::horizons::{Horizon, HorizonTable};
+use crate::engine::tables::milestones::{Milestone, MilestoneTable};
 
 /// Sources resend their alerts within this time after a migration.
 const MIGRATION_WAIT: Duration = Duration::from_secs(2 * 60);
-/// A refusal's horizon lies this far ahead, so that a storm writes it only now and then.
+/// A refusal's milestone lies this far ahead, so that a storm writes it only now and then.
 const REFUSAL_STEP: Duration = Duration::from_secs(5);
 
 /// The time after a migration in which the nodes have Alertmanager's incidents, but may lack their
@@ -27,33 +27,33 @@ impl Shared {
     /// A backup lacks the alerts that were notified after it was made.
     pub(in crate::engine) fn note_restore(&self) {
         if backup::take_restore_mark(&self.options.storage_path) {
-            self.set_to_start(Horizon::Start);
+            self.set_to_start(Milestone::FirstStart);
         }
     }
 
-    /// Runs once the node has its peers' records, so a node that joins moves no horizon.
+    /// Runs once the node has its peers' records, so a node that joins moves no milestone.
     pub(in crate::engine) fn note_first_start(&self) {
-        let horizons = &self.tables.horizons;
-        let first_start = horizons.get(Horizon::Start);
+        let milestones = &self.tables.milestones;
+        let first_start = milestones.get(Milestone::FirstStart);
         if first_start.is_none() {
-            self.set_to_start(Horizon::Start);
+            self.set_to_start(Milestone::FirstStart);
         }
 
         // A peer without Alertmanager's files may have started first.
         let is_new = first_start.is_none_or(|at| self.clock.now() < time::add(at, MIGRATION_WAIT));
         if is_new
-            && horizons.get(Horizon::Migration).is_none()
+            && milestones.get(Milestone::Migration).is_none()
             && self.has_imports_before_start()
             && !self.has_alerts_before_start()
         {
-            self.set_to_start(Horizon::Migration);
+            self.set_to_start(Milestone::Migration);
         }
     }
 
     /// Whether the cluster has records of Alertmanager. A node also imports its own files when it
     /// restarts, but their records are from after the cluster's first start.
     fn has_imports_before_start(&self) -> bool {
-        let start = self.tables.horizons.get(Horizon::Start);
+        let start = self.tables.milestones.get(Milestone::FirstStart);
         let tables: [&dyn Table; 2] = [&*self.tables.log, &*self.tables.silences];
 
         let mut is_found = false;
@@ -65,9 +65,9 @@ impl Shared {
         is_found
     }
 
-    /// Whether the cluster has run a release without horizons, whose migration is long over.
+    /// Whether the cluster has run a release without milestones, whose migration is long over.
     fn has_alerts_before_start(&self) -> bool {
-        let start = self.tables.horizons.get(Horizon::Start);
+        let start = self.tables.milestones.get(Milestone::FirstStart);
 
         let mut is_found = false;
         self.tables.alerts.scan(|alert| is_found |= Some(alert.times().received_at) < start);
@@ -81,35 +81,35 @@ impl Shared {
         alertname: &str,
         now: Timestamp,
     ) {
-        let horizon = Horizon::Refusal(alertname);
+        let milestone = Milestone::LastRefusal(alertname);
 
-        if self.tables.horizons.get(horizon) < Some(now) {
-            HorizonTable::set(writer, horizon, time::add(now, REFUSAL_STEP));
+        if self.tables.milestones.get(milestone) < Some(now) {
+            MilestoneTable::set(writer, milestone, time::add(now, REFUSAL_STEP));
         }
     }
 
     /// Whether the cluster would know an alert that began at that time, had its posts arrived.
     pub(in crate::engine) fn would_know(&self, alertname: &str, starts_at: Timestamp) -> bool {
-        let horizons = &self.tables.horizons;
+        let milestones = &self.tables.milestones;
 
-        horizons.get(Horizon::Start).is_some_and(|start| start <= starts_at)
-            && horizons.get(Horizon::Refusal(alertname)) < Some(starts_at)
+        milestones.get(Milestone::FirstStart).is_some_and(|start| start <= starts_at)
+            && milestones.get(Milestone::LastRefusal(alertname)) < Some(starts_at)
             && self.tables.evictions.before(Evictable::PastGroups) < Some(starts_at)
     }
 
     pub(in crate::engine) fn migration_wait(&self, now: Timestamp) -> Option<MigrationWait> {
-        let since = self.tables.horizons.get(Horizon::Migration)?;
+        let since = self.tables.milestones.get(Milestone::Migration)?;
         let until = time::add(since, MIGRATION_WAIT);
 
-        // A horizon far ahead comes from a wrong clock, and must not hold alerts back for long.
+        // A milestone far ahead comes from a wrong clock, and must not hold alerts back for long.
         let is_current = (time::sub(since, MIGRATION_WAIT)..until).contains(&now);
         is_current.then_some(MigrationWait { since, until })
     }
 
-    fn set_to_start(&self, horizon: Horizon<'_>) {
+    fn set_to_start(&self, milestone: Milestone<'_>) {
         // The node may have corrected its clock since the start.
         let at = self.uptime.started_at().min(self.clock.now());
 
-        self.cluster.put(|writer| HorizonTable::set(writer, horizon, at));
+        self.cluster.put(|writer| MilestoneTable::set(writer, milestone, at));
     }
 }
