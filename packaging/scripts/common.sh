@@ -3,21 +3,11 @@
 # Whether there is a systemd to talk to: not in a chroot, not while an image is built.
 manager() { [ -d /run/systemd/system ]; }
 
-# A balancer of a release without a state file has its drained servers only in memory.
-# When the unit starts, systemd gives its StateDirectory to the service's user.
-save_server_state() {
-    [ ! -e /var/lib/tocsin-lb ] || return 0
-    servers=$(tocsin lb --config.file=/etc/tocsin/lb.yml state) &&
-        mkdir -m 750 /var/lib/tocsin-lb &&
-        printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state
-}
-
 main_pid() { systemctl show --value -p MainPID "$1.service"; }
 
 # A balancer passes its sockets to the new program, so that no request fails. If the new program
 # cannot serve, a restart would only end the working one.
 hand_over() {
-    save_server_state || echo "warning: cannot save the balancer's server states; drain or disable servers again after the upgrade" >&2
     old=$(main_pid tocsin-lb)
     systemctl kill --kill-who=main --signal=USR2 tocsin-lb.service || return 1
 

@@ -32,7 +32,7 @@ pub(crate) enum NodeReport {
     Pending,
     /// Another HTTP server: no report is expected.
     NotANode,
-    /// An Alertmanager or an older release.
+    /// An Alertmanager.
     Unsupported,
     /// The node has answered 401 or 403.
     Refused,

@@ -131,8 +131,8 @@ fn why_unknown(report: &NodeReport) -> Option<(String, &'static str)> {
             "Enable health checks with a path that ends in `/-/healthy`, and wait for the next one.",
         ),
         NodeReport::Unsupported => (
-            "Alertmanager and older releases of Tocsin serve no health report.".to_owned(),
-            "Upgrade the nodes.",
+            "Alertmanager serves no health report.".to_owned(),
+            "Replace the server with a Tocsin node.",
         ),
         NodeReport::Refused => (
             "The report needs a login, and the balancer has no valid credentials.".to_owned(),

@@ -128,7 +128,6 @@ fn spawn(lb: &Balancer, ready: impl AsFd) -> Result<Child, HandoverError> {
     let given = inherit::write(ready.as_raw_fd(), memory.as_raw_fd(), &numbers);
     let mut command = Command::new(&lb.process.program);
     command.args(std::env::args_os().skip(1)).env(inherit::VARIABLE, given).stdin(Stdio::null());
-    command.env(inherit::WANTS_REASON, std::process::id().to_string());
     // A process that starts after the deadline must not serve.
     command.kill_on_drop(true);
     for name in ["WATCHDOG_PID", "LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"] {

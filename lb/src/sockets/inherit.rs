@@ -12,8 +12,6 @@ use crate::sockets::{Owner, listen};
 /// Set by a balancer for the process that takes over. Lines: its process ID; `ready FD`; `state FD`;
 /// `FD`, frontend and bind, separated by tabs, with an empty frontend for the stats listener.
 pub(crate) const VARIABLE: &str = "TOCSIN_LB_INHERIT";
-/// Set to its process ID by a balancer, because release 1.5.0 reports no reason without it.
-pub(crate) const WANTS_REASON: &str = "TOCSIN_LB_WANTS_REASON";
 /// The first byte in the `ready` pipe. After any other byte follows the reason of a failure.
 pub(crate) const READY: u8 = b'1';
 /// Longest state that is read.

@@ -94,12 +94,6 @@ impl Inhibitor {
         self.sources.remove(fingerprint);
     }
 
-    /// How many alerts are sources of some rule, including resolved ones that were not removed.
-    #[must_use]
-    pub fn source_count(&self) -> usize {
-        self.sources.len()
-    }
-
     /// The source that inhibits an alert with these labels: of the first rule that applies, the firing source that ends last; among
     /// equals, the one with the smallest fingerprint.
     ///
@@ -295,7 +289,7 @@ mod tests {
         world.put("a=1", 100);
         world.check("b=1", 20, Some("a=1"));
         world.0.remove(labels("a=1").fingerprint());
-        assert_eq!(world.0.source_count(), 0);
+        assert_eq!(world.0.sources.len(), 0);
     }
 
     #[test]

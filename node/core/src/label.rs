@@ -150,23 +150,6 @@ impl Labels {
     }
 }
 
-/// The order of the alerts in a notification: by `job`, then `instance` (with the label before without), then [`Labels::order`].
-#[must_use]
-pub fn alert_order(a: &Labels, b: &Labels) -> Ordering {
-    for name in ["job", "instance"] {
-        let order = match (a.find(name), b.find(name)) {
-            (None, None) => Ordering::Equal,
-            (None, Some(_)) => Ordering::Greater,
-            (Some(_), None) => Ordering::Less,
-            (Some(a), Some(b)) => a.cmp(b),
-        };
-        if order != Ordering::Equal {
-            return order;
-        }
-    }
-    a.order(b)
-}
-
 impl Lookup for Labels {
     fn get(&self, name: &str) -> &str {
         self.get(name)
@@ -340,16 +323,6 @@ mod tests {
         for (at, a) in sorted.iter().enumerate() {
             for (other_at, b) in sorted.iter().enumerate() {
                 assert_eq!(labels(a).order(&labels(b)), at.cmp(&other_at), "{a} {b}");
-            }
-        }
-    }
-
-    #[test]
-    fn alerts_are_ordered_by_job_and_instance() {
-        let sorted = ["job=a,z=1,zz=1", "instance=1,job=b", "job=b", "instance=1", "x=1"];
-        for (at, a) in sorted.iter().enumerate() {
-            for (other_at, b) in sorted.iter().enumerate() {
-                assert_eq!(alert_order(&labels(a), &labels(b)), at.cmp(&other_at), "{a} {b}");
             }
         }
     }

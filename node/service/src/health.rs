@@ -153,8 +153,8 @@ pub struct Process {
     pub received: u64,
     /// Notifications that receivers have accepted since the start.
     pub delivered: u64,
-    /// `None` if an older release has written or passed on the report.
-    pub arrivals: Option<arrivals::Arrivals>,
+    /// What senders have posted since the start.
+    pub arrivals: arrivals::Arrivals,
 }
 
 /// How many alerts are at each stage now. Every node holds all alerts of its cluster.

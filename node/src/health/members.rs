@@ -26,7 +26,7 @@ pub(super) struct PeerReport {
     pub(super) config_hash: u64,
     pub(super) secrets_digest: u64,
     pub(super) file_names_digest: Option<u64>,
-    /// Covers users, tokens and grants. Releases up to 1.4.0 send none.
+    /// Covers users, tokens and grants. `None` until the node has loaded them.
     pub(super) logins_digest: Option<u64>,
     /// The hash of each team's version.
     #[serde(default)]
@@ -163,8 +163,8 @@ fn unknown(Node { name, member, report, .. }: &Node) -> Option<Finding> {
             Code::StatusUnknown,
             name,
             &format!("The health of {name} is unknown."),
-            "It runs an older release, which does not report its flags, secrets or certificates.",
-            "Upgrade the node.",
+            "It has sent no report of its flags, secrets or certificates.",
+            "If this lasts, read the log of that node.",
         )
     })
 }
@@ -327,7 +327,7 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    /// The codes for ready nodes with these digests; `None` is an older release.
+    /// The codes for ready nodes with these digests; `None` is a node without a report.
     fn codes(digests: &[Option<u64>]) -> Vec<String> {
         let node = |digest: &Option<u64>| Node {
             name: "n".into(),
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_node_is_neither_equal_nor_different() {
+    fn a_node_without_a_report_is_neither_equal_nor_different() {
         assert_eq!(codes(&[Some(1), Some(1)]), [""; 0]);
         assert_eq!(codes(&[Some(1), None]), ["status_unknown"]);
         assert_eq!(codes(&[Some(1), None, Some(2)]), ["status_unknown", "secrets_differ"]);

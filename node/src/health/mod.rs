@@ -257,7 +257,7 @@ impl Health {
                 flags: self.flags.clone(),
                 received,
                 delivered,
-                arrivals: Some(arrivals),
+                arrivals,
             },
         }
     }

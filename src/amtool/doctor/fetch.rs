@@ -178,9 +178,7 @@ impl Miss {
             Self::Timeout(limit) => format!("There was no response within {limit:?}."),
             Self::Network(why) => format!("The request failed: {why}."),
             Self::Status(status) => format!("The response has status {status}."),
-            Self::NoReport => {
-                "The server is an older release or not Tocsin, or the path is wrong.".to_owned()
-            }
+            Self::NoReport => "The server is not Tocsin, or the path is wrong.".to_owned(),
         };
 
         let finding = Finding::new(Code::StatusUnknown, &source, &summary, &cause, self.remedy());

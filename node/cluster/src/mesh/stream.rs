@@ -48,7 +48,6 @@ pub(crate) fn hello(core: &Core, address: SocketAddr, data: bool) -> Hello {
         version: core.options.version.clone(),
         wall_ms: core.machine_ms(),
         status: Some(WireStatus::from(&core.status())),
-        frame_max: FRAME_MAX as u64,
     }
 }
 
@@ -62,7 +61,6 @@ pub(crate) fn welcome(core: &Core, proto_max: u32) -> Welcome {
         address: own_address(core),
         version: core.options.version.clone(),
         status: Some(WireStatus::from(&core.status())),
-        frame_max: FRAME_MAX as u64,
     }
 }
 

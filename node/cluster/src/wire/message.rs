@@ -41,9 +41,8 @@ pub(crate) struct WireStatus {
     ready_members: u64,
     #[prost(string, optional, tag = "12")]
     stuck_loop: Option<String>,
-    /// Always set: release 1.5.0 ranks by it only if every peer sets it.
-    #[prost(bool, optional, tag = "13")]
-    has_cut_link: Option<bool>,
+    #[prost(bool, tag = "13")]
+    has_cut_link: bool,
     #[prost(bool, tag = "14")]
     requires_logins: bool,
     #[prost(bool, tag = "15")]
@@ -77,9 +76,7 @@ pub(crate) struct Hello {
     pub(crate) wall_ms: i64,
     #[prost(message, optional, tag = "10")]
     pub(crate) status: Option<WireStatus>,
-    /// The longest payload that the sender reads. Without it, release 1.5.0 sends at most 4 MiB.
-    #[prost(uint64, tag = "11")]
-    pub(crate) frame_max: u64,
+    // Tag 11 is reserved: release 2.0.0 sets it.
     /// The member that the sender knows at the dialled address; empty if any node may answer.
     #[prost(string, tag = "12")]
     pub(crate) expected_id: String,
@@ -104,10 +101,7 @@ pub(crate) struct Welcome {
     pub(crate) version: String,
     #[prost(message, optional, tag = "7")]
     pub(crate) status: Option<WireStatus>,
-    /// See [`Hello::frame_max`].
-    #[prost(uint64, tag = "8")]
-    pub(crate) frame_max: u64,
-    // Tag 9 is reserved: release 36facf8 pushes short records to a peer that sets it.
+    // Tags 8 and 9 are reserved: earlier releases set them.
 }
 
 /// Why a handshake is refused.
@@ -440,7 +434,7 @@ impl From<&Status> for WireStatus {
             hold_start_ms: status.ingest_gap.over_ms,
             clock_offset_ms: status.clock_offset_ms,
             ready_members: status.ready_members,
-            has_cut_link: Some(status.has_cut_link),
+            has_cut_link: status.has_cut_link,
             requires_logins: status.requires_logins,
             is_closed: status.is_closed,
             hold_first_start_ms: status.ingest_gap.first_start_ms,
@@ -467,7 +461,7 @@ impl From<WireStatus> for Status {
             },
             clock_offset_ms: wire.clock_offset_ms,
             ready_members: wire.ready_members,
-            has_cut_link: wire.has_cut_link.unwrap_or_default(),
+            has_cut_link: wire.has_cut_link,
             requires_logins: wire.requires_logins,
             is_closed: wire.is_closed,
         }

@@ -46,18 +46,18 @@ impl Answer {
 
 /// When any of these members last received alerts.
 pub fn last_arrival<'a>(members: impl IntoIterator<Item = &'a Member>) -> Option<Timestamp> {
-    members.into_iter().filter_map(|one| Some(one.process.as_ref()?.arrivals?.last?.at)).max()
+    members.into_iter().filter_map(|one| Some(one.process.as_ref()?.arrivals.last?.at)).max()
 }
 
 /// Whether alerts arrive. The `last` arrival may have been at a node that is dead now.
 #[must_use]
 pub fn arrival(report: &Report, last: Option<Timestamp>, now: Timestamp) -> Answer {
     let live = report.members.iter().filter(|member| member.is_live());
-    let arrivals = Vec::from_iter(live.map(|member| member.process.as_ref()?.arrivals));
-    let is_unknown = arrivals.is_empty() || arrivals.iter().any(Option::is_none);
+    let processes = Vec::from_iter(live.map(|member| &member.process));
+    let is_unknown = processes.is_empty() || processes.iter().any(|one| one.is_none());
 
     fault(report, ARRIVAL_FAULTS).unwrap_or_else(|| match last {
-        Some(at) if now.duration_since(at) <= QUIET_AFTER && !arrivals.is_empty() => {
+        Some(at) if now.duration_since(at) <= QUIET_AFTER && !processes.is_empty() => {
             Answer::new("up", "Alerts are arriving.")
         }
         _ if is_unknown => Answer::new("off", "Unknown whether alerts arrive."),
@@ -104,7 +104,7 @@ mod tests {
     fn report(codes: &[Code], due: usize) -> Report {
         let last =
             Some(Arrival { at: Timestamp::UNIX_EPOCH, from: [10, 0, 0, 1].into(), via: None });
-        let process = Some(Process { arrivals: Some(Arrivals { last }), ..Process::default() });
+        let process = Some(Process { arrivals: Arrivals { last }, ..Process::default() });
         let findings = codes.iter().map(|code| Finding::new(*code, "", "", "", ""));
 
         Report {

@@ -49,7 +49,7 @@ fn compose(
         return None;
     }
 
-    let arrivals = |member: &Member| member.process.as_ref()?.arrivals;
+    let arrivals = |member: &Member| Some(member.process.as_ref()?.arrivals);
     let last = members.iter().filter_map(|member| arrivals(member)?.last).max_by_key(|one| one.at);
     let unknown = members.iter().filter(|member| arrivals(member).is_none());
     let unknown = Vec::from_iter(unknown.map(|member| member.display_name.as_str()));
@@ -120,12 +120,12 @@ mod tests {
 
     fn quiet_since(minute: u8) -> Process {
         let started_at = time(minute).to_string();
-        Process { started_at, arrivals: Some(Arrivals::default()), ..Process::default() }
+        Process { started_at, ..Process::default() }
     }
 
     fn posted_at(minute: u8) -> Process {
         let last = Some(Arrival { at: time(minute), from: [10, 0, 0, minute].into(), via: None });
-        Process { arrivals: Some(Arrivals { last }), ..quiet_since(0) }
+        Process { arrivals: Arrivals { last }, ..quiet_since(0) }
     }
 
     #[test]
@@ -157,17 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn an_older_release_or_an_absent_node_may_have_received_alerts() {
-        for other in [Some(Process::default()), None] {
-            check(&[other.clone(), other.clone()], "unknown");
-            check(
-                &[Some(quiet_since(0)), other.clone()],
-                "unknown for n1; no other node has received any",
-            );
-            check(
-                &[Some(posted_at(8)), other],
-                "2m ago (2026-01-01T12:08:00Z) from 10.0.0.8; unknown for n1",
-            );
-        }
+    fn an_absent_node_may_have_received_alerts() {
+        check(&[None, None], "unknown");
+        check(&[Some(quiet_since(0)), None], "unknown for n1; no other node has received any");
+        check(
+            &[Some(posted_at(8)), None],
+            "2m ago (2026-01-01T12:08:00Z) from 10.0.0.8; unknown for n1",
+        );
     }
 }

@@ -122,7 +122,9 @@ impl AlertTable {
         }
     }
 
-    /// The first `max` of the wanted alerts in the order of notifications, [`tocsin_core::label::alert_order`]. Those that are gone are left out.
+    /// The first `max` of the wanted alerts in the order of notifications: by `job`, then by
+    /// `instance`, each before alerts without it, and then by all labels. Alerts that are gone are
+    /// left out.
     #[must_use]
     pub fn ordered(
         &self,
@@ -709,7 +711,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_order_is_that_of_the_core(
+        fn alerts_are_ordered_by_job_and_instance(
             sets in proptest::collection::vec(
                 proptest::collection::btree_map("a|ab|b|instance|job", "[\0x\u{10ffff}]{1,2}", 1..5), 1..12)
         ) {
@@ -721,7 +723,8 @@ mod tests {
                 .collect();
             let mut seen = Vec::new();
             table.alerts.each_ordered(&members, |alert| seen.push(Labels::new(alert.labels())));
-            sets.sort_by(tocsin_core::label::alert_order);
+            let lead = |set: &Labels| ["job", "instance"].map(|name| (!set.has(name), set.get(name).to_owned()));
+            sets.sort_by(|a, b| lead(a).cmp(&lead(b)).then_with(|| a.order(b)));
             proptest::prop_assert_eq!(&seen, &sets);
             for max in 0..=sets.len() {
                 let first = sets[..max].iter().map(Labels::fingerprint);

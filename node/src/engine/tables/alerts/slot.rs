@@ -284,7 +284,7 @@ impl<'a> AlertRef<'a> {
         hash_xx(self.labels())
     }
 
-    /// Appends what decides first in [`tocsin_core::label::alert_order`].
+    /// Appends what decides first in the order of notifications.
     pub(super) fn push_rank(&self, key: &mut Vec<u8>) {
         for name in ["job", "instance"] {
             order::push_text(key, self.table.pairs.get(self.slot.labels(), name));
