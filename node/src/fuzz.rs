@@ -23,7 +23,7 @@ pub fn config(text: &str) -> Option<Config> {
     assert!(
         shown.is_ok(),
         "{}\n{}",
-        shown.err().map(|e| e.to_string()).unwrap_or_default(),
+        shown.err().map_or_default(|e| e.to_string()),
         config.original
     );
     Some(config)

@@ -41,7 +41,7 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
     };
     text.push_str(&found(&config));
     let templates = config.load_templates();
-    let foreign = templates.as_ref().map(|all| config.foreign_templates(all)).unwrap_or_default();
+    let foreign = templates.as_ref().map_or_default(|all| config.foreign_templates(all));
     match &templates {
         Ok(_) if !foreign.is_empty() => {
             text.extend(foreign.iter().map(|(_, mistake)| format!("  FAILED: {mistake}\n")));

@@ -312,7 +312,7 @@ fn unknown_command(error: &clap::Error, name: &str) -> String {
     let is_visible = |name: &&str| !command.find_subcommand(name).is_some_and(Command::is_hide_set);
     let nearest = nearest(name, suggested.iter().map(String::as_str).filter(is_visible));
 
-    let hint = nearest.map(|name| format!(" (did you mean {name}?)")).unwrap_or_default();
+    let hint = nearest.map_or_default(|name| format!(" (did you mean {name}?)"));
     format!("unknown command '{name}', try --help{hint}")
 }
 

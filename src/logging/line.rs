@@ -60,14 +60,7 @@ impl Pairs {
 }
 
 fn shortened(value: &str) -> &str {
-    if value.len() <= VALUE_MAX_BYTES {
-        return value;
-    }
-    let mut end = VALUE_MAX_BYTES;
-    while !value.is_char_boundary(end) {
-        end -= 1;
-    }
-    &value[..end]
+    &value[..value.floor_char_boundary(VALUE_MAX_BYTES)]
 }
 
 fn needs_quotes(c: char) -> bool {

@@ -5,8 +5,6 @@ use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, flock};
-
 use tocsin_service::optional;
 
 use super::account::Account;
@@ -48,7 +46,7 @@ impl Target {
     pub(super) fn has_running_node(&self) -> Result<bool, String> {
         let path = self.below_root("/var/lib/tocsin/tocsin/lock");
         let lock = optional::present(&path, std::fs::File::open(&path))?;
-        Ok(lock.is_some_and(|file| flock(&file, FlockOperation::NonBlockingLockShared).is_err()))
+        Ok(lock.is_some_and(|file| file.try_lock_shared().is_err()))
     }
 
     pub(super) fn below_root(&self, path: &str) -> PathBuf {
@@ -141,7 +139,7 @@ impl Target {
             return Ok(());
         }
 
-        let from = from.map(|from| format!(" from {}", from.display())).unwrap_or_default();
+        let from = from.map_or_default(|from| format!(" from {}", from.display()));
         if self.only_looks {
             say(&format!("  would write {path}{from}"));
             return Ok(());

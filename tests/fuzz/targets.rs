@@ -106,7 +106,7 @@ fn haproxy(data: &[u8]) {
             read.is_ok(),
             "{}\n{}",
             converted.yaml,
-            read.err().map(|e| e.to_string()).unwrap_or_default()
+            read.err().map_or_default(|e| e.to_string())
         );
     }
 }

@@ -60,7 +60,7 @@ fn count_unsafe(directory: &Path, found: &mut BTreeMap<String, usize>) {
 fn locked(lock: &str) -> Vec<(String, String, String)> {
     let value = |block: &str, key: &str| {
         let line = block.lines().find_map(|line| line.strip_prefix(key));
-        line.map(|text| text.trim_matches('"').to_owned()).unwrap_or_default()
+        line.map_or_default(|text| text.trim_matches('"').to_owned())
     };
     let text = text(lock);
     let blocks = text.split("[[package]]\n").skip(1);

@@ -377,11 +377,8 @@ fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
         let lines = list.lines().filter(|line| !line.trim().starts_with("//"));
         let lines = lines.filter(|line| line.split(|c| !is_word(c)).any(|word| word == *kind));
         let lines: Vec<&str> = lines.collect();
-        assert!(
-            matches!(lines[..], [module, entry]
-                if module == format!("pub mod {kind};") && entry.trim().starts_with(&format!("{kind} => "))),
-            "{lines:?}"
-        );
+        std::assert_matches!(lines[..], [module, entry]
+                if module == format!("pub mod {kind};") && entry.trim().starts_with(&format!("{kind} => ")));
     }
 }
 

@@ -450,9 +450,9 @@ mod tests {
         let pool = pool(&[("a", false)]);
         pool.servers[0].set_maxconn(1);
         let held = pool.choose(&[], 0);
-        assert!(matches!(pool.choose(&[], 0), ServerChoice::Full));
+        std::assert_matches!(pool.choose(&[], 0), ServerChoice::Full);
         drop(held);
-        assert!(matches!(pool.choose(&[], 0), ServerChoice::Server(_, false)));
+        std::assert_matches!(pool.choose(&[], 0), ServerChoice::Server(_, false));
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub(super) enum Keys<'a> {
 }
 
 /// What a limit of 0 in a file stands for: longer than anything waits.
-pub(super) const NO_LIMIT: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const NO_LIMIT: Duration = Duration::from_hours(365 * 24);
 
 fn read_limit(field: &Field<'_>) -> Option<Duration> {
     field.duration().map(|limit| if limit.is_zero() { NO_LIMIT } else { limit })

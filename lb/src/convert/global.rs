@@ -140,7 +140,7 @@ impl GlobalSection {
                 );
             }
             ["ssl-default-bind-options", options @ ..]
-                if options.windows(2).any(|two| two == ["ssl-min-ver", "TLSv1.3"]) =>
+                if options.array_windows::<2>().any(|two| *two == ["ssl-min-ver", "TLSv1.3"]) =>
             {
                 self.only_tls13 = true;
             }

@@ -458,7 +458,7 @@ fn notes(proxy: &Proxy) -> Vec<UnconvertedLine> {
         let keys = server.options.iter().filter(|(key, _)| emit::BACKEND_KEYS.contains(key));
         keys.cloned().collect()
     };
-    if proxy.servers.windows(2).any(|two| said(&two[0]) != said(&two[1])) {
+    if proxy.servers.array_windows().any(|[one, next]| said(one) != said(next)) {
         note(
             LeftKind::Adapted,
             "on-marked-down and observe cannot differ between servers; the first value applies to \
@@ -856,7 +856,7 @@ frontend stats
                 "    server a 1.2.3.4:5\n",
                 "listen b\n bind :9093\n server a 1.2.3.4:5\n",
             ));
-        assert!(matches!(&converted.left[..], [only] if only.why.contains("level: admin")));
+        std::assert_matches!(&converted.left[..], [only] if only.why.contains("level: admin"));
         let config = config::parse(&converted.yaml, "x")
             .unwrap_or_else(|e| panic!("{e}\n{}", converted.yaml));
         let to: Vec<_> = config.log.iter().map(|l| &l.to).collect();

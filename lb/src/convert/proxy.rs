@@ -477,7 +477,7 @@ impl Proxy {
             _ => return None,
         };
         let named = |name: &str| self.acls.iter().find(|(acl, _)| acl == name);
-        let test = match test.strip_prefix("{ ").and_then(|t| t.strip_suffix(" }")) {
+        let test = match test.strip_circumfix("{ ", " }") {
             Some(test) => test.to_owned(),
             None => named(test)?.1.clone(),
         };

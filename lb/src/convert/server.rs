@@ -118,7 +118,7 @@ pub(super) fn server_options(
                 tls.push(("key_file", file));
             }
             "sni" => {
-                let name = value().strip_prefix("str(").and_then(|n| n.strip_suffix(')'));
+                let name = value().strip_circumfix("str(", ')');
                 let Some(name) = name else {
                     return out("only a fixed SNI name is supported; use `sni str(NAME)`");
                 };

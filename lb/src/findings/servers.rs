@@ -40,7 +40,7 @@ pub(super) fn findings(backend: &ObservedBackend) -> Vec<Finding> {
 /// The result of the last check, such as `L7STS/404 (Not Found)`.
 pub(super) fn last_check(server: &ObservedServer) -> String {
     let result = &server.state.result;
-    let http = result.http.map(|status| format!("/{status}")).unwrap_or_default();
+    let http = result.http.map_or_default(|status| format!("/{status}"));
     let info = if result.info.is_empty() { result.status.description() } else { &result.info };
     format!("{}{http} ({info})", result.status.code())
 }

@@ -24,7 +24,7 @@ const PROXY_LIMIT: Duration = Duration::from_secs(5);
 const PEEK_AGAIN: Duration = Duration::from_millis(20);
 /// Shortest idle time of a client that posts alerts. Prometheus reuses a connection for up to five minutes, and does not repeat a
 /// post that is lost because the connection is closed in the same moment.
-const ALERTS_KEEP_ALIVE: Duration = Duration::from_secs(6 * 60);
+const ALERTS_KEEP_ALIVE: Duration = Duration::from_mins(6);
 
 /// The other end of a connection.
 #[derive(Debug)]

@@ -17,7 +17,7 @@ const BACKEND: &str = "backends:
 /// A `backends` section with the first peer; [`update`] adds the others.
 pub(super) fn first_backend(peers: &[String]) -> String {
     let server = |address| format!("      - {{name: {NAME_PREFIX}1, address: {address:?}}}\n");
-    BACKEND.to_owned() + &peers.first().map(server).unwrap_or_default()
+    BACKEND.to_owned() + &peers.first().map_or_default(server)
 }
 
 /// Edits the backend of the first frontend. Returns a line for each change.

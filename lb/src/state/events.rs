@@ -67,7 +67,7 @@ impl Balancer {
             HealthTransition::Down => ("DOWN", "left"),
         };
         let result = &change.result;
-        let code = result.http.map(|c| format!(", code: {c}")).unwrap_or_default();
+        let code = result.http.map_or_default(|c| format!(", code: {c}"));
         let info = match result.info.as_str() {
             "" => String::new(),
             info => format!(", info: \"{info}\""),

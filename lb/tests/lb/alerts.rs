@@ -90,7 +90,7 @@ fn who_was_slow_once_is_asked_when_the_others_have_failed() {
     let mut config = config(&fakes.each_ref().map(|f| f.address));
     config.backends[0].alerts.try_timeout = SHORT;
     // No check passes meanwhile.
-    config.backends[0].check.interval = Duration::from_secs(3600);
+    config.backends[0].check.interval = Duration::from_hours(1);
     let lb = Lb::start(config);
     eventually("the slow server gets a post", || {
         assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
@@ -235,7 +235,7 @@ fn a_foreign_node_that_is_started_again_gets_the_post() {
     let fake = Fake::new(|_| ok("{}"));
     let mut config = config(&[fake.address]);
     config.backends[0].alerts.mode = AlertMode::Fanout;
-    config.backends[0].check.interval = Duration::from_secs(3600);
+    config.backends[0].check.interval = Duration::from_hours(1);
     let lb = Lb::start(config);
     eventually("the only check", || (lb.field("n1", "check_status") == "L7OK").then_some(()));
     assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
@@ -317,7 +317,10 @@ fn copies_of_posts_keep_their_connections() {
     let lb = Lb::start(config);
     eventually("a connection is used again", || {
         assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
-        fake.seen().windows(2).any(|two| two[0].connection == two[1].connection).then_some(())
+        fake.seen()
+            .array_windows()
+            .any(|[one, next]| one.connection == next.connection)
+            .then_some(())
     });
 }
 

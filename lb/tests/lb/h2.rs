@@ -335,7 +335,7 @@ fn a_flood_of_resets_ends_the_connection() {
         tokio::join!(flood, tokio::time::timeout(PATIENCE, farewell)).1
     });
     // ENHANCE_YOUR_CALM, unless what was still on its way to the balancer made its kernel reset the connection.
-    assert!(matches!(farewell, Ok(Some(11) | None)), "{farewell:?}");
+    std::assert_matches!(farewell, Ok(Some(11) | None));
     eventually("no stream is left", || (s.lb.field("BACKEND", "scur") == "0").then_some(()));
     assert!(fake.seen().len() < 1000, "{}", fake.seen().len());
     assert!(s.curl(&["--http2"], "/").starts_with("2 200 xxx"));

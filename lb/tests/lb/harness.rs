@@ -18,7 +18,7 @@ pub(crate) const PATIENCE: Duration = with_allowance(IDLE_PATIENCE);
 /// The bound for a request that waits for a few seconds at most. Use it [`without_long_timeouts`].
 pub(crate) const SOON: Duration = with_allowance(Duration::from_secs(5));
 /// A timeout that no test reaches.
-pub(crate) const NEVER: Duration = Duration::from_secs(3600);
+pub(crate) const NEVER: Duration = Duration::from_hours(1);
 /// A limit that one request is to reach and another is not, also on a busy machine.
 pub(crate) const SHORT: Duration = Duration::from_secs(2);
 

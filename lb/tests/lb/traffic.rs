@@ -132,7 +132,7 @@ fn answers_without_a_body_have_none() {
         assert_eq!((head.status, head.value("content-length")), (200, Some("12")));
         for path in ["/204", "/304"] {
             let reply = talk.ask(&format!("GET {path} HTTP/1.1\r\nHost: t\r\n\r\n"));
-            assert!(matches!(reply.status, 204 | 304), "{reply:?}");
+            std::assert_matches!(reply.status, 204 | 304);
             assert_eq!(reply.value("content-length"), None);
         }
     }

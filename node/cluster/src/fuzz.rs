@@ -62,7 +62,7 @@ pub fn stored(data: &[u8]) -> Vec<Record> {
     });
     let mut again = Vec::new();
     for batch in record::encode(&found) {
-        again.extend(record::decode(batch).map(|(records, _)| records).unwrap_or_default());
+        again.extend(record::decode(batch).map_or_default(|(records, _)| records));
     }
     assert_eq!(again, found);
     found
@@ -162,7 +162,7 @@ impl GossipNode {
         let config = ChitchatConfig {
             chitchat_id: ChitchatId::new("self", 1, own),
             cluster_id: String::new(),
-            gossip_interval: Duration::from_secs(3600),
+            gossip_interval: Duration::from_hours(1),
             listen_addr: own,
             seed_nodes: Vec::new(),
             failure_detector_config: FailureDetectorConfig::default(),

@@ -476,7 +476,7 @@ async fn a_second_claim_is_busy_then_done() {
     busy.wait(LIMIT).await;
     nodes[0].gets("sent").await;
     nodes[2].gets("sent").await;
-    assert!(matches!(nodes[2].cluster.claim(request("sent")).await, Claim::Done));
+    std::assert_matches!(nodes[2].cluster.claim(request("sent")).await, Claim::Done);
     assert_eq!(nodes[2].count("tocsin_notify_claims_total{answer=\"done\"}"), Some(1));
 }
 
@@ -494,7 +494,7 @@ async fn after_a_failed_attempt_the_next_rank_may_try() {
     let failed = async { while turns.recv().await != Ok(TurnChange::Failed("sent".into())) {} };
     assert!(tokio::time::timeout(LIMIT, failed).await.is_ok());
     assert_eq!(nodes[1].cluster.turns_of(b"sent").unwrap().nodes_before(&rank), 0);
-    assert!(matches!(nodes[1].cluster.claim(request("sent")).await, Claim::Granted(_)));
+    std::assert_matches!(nodes[1].cluster.claim(request("sent")).await, Claim::Granted(_));
 }
 
 #[tokio::test]

@@ -105,11 +105,11 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
         keeps_incidents: false,
         send_resolved: true,
         muted_ends_now: false,
-        repeat_interval: Duration::from_secs(4 * 3600),
+        repeat_interval: Duration::from_hours(4),
         group_interval: Duration::from_secs(300),
         timeout: Duration::from_secs(300),
-        max_delay: Duration::from_secs(3600),
-        retention: Duration::from_secs(120 * 3600),
+        max_delay: Duration::from_hours(1),
+        retention: Duration::from_hours(5 * 24),
     };
     let mut ledger = Ledger::default();
     ledger.import(entry, tocsin_core::ledger::Moment(2));

@@ -15,7 +15,7 @@ pub const KEPT: usize = 8;
 pub const FIRST_KEPT: usize = 2;
 
 /// How long the record of a group and integration is kept after its last attempt.
-pub const EXPIRY: Duration = Duration::from_secs(24 * 3600);
+pub const EXPIRY: Duration = Duration::from_hours(24);
 
 /// How much of an attempt's text is kept.
 pub const TEXT_MAX_BYTES: usize = 200;
@@ -229,8 +229,7 @@ impl Attempts {
 /// The longest start of the text that fits, ending between two runes.
 #[must_use]
 pub fn cut(text: &str, bytes_max: usize) -> &str {
-    let end = (0..=text.len().min(bytes_max)).rev().find(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or(0)]
+    &text[..text.floor_char_boundary(bytes_max)]
 }
 
 #[cfg(test)]

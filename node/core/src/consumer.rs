@@ -55,7 +55,7 @@ impl Consumer for AlertConsumer<'_> {
         let mut names = Vec::new();
         self.labels
             .each(&mut |name, _| names.extend((name != "alertname").then(|| name.to_owned())));
-        let team = self.team.map(|team| format!(" of team {team:.100}")).unwrap_or_default();
+        let team = self.team.map_or_default(|team| format!(" of team {team:.100}"));
         format!("{:.100}{{{:.200}}}{team}", self.labels.get("alertname"), names.join(","))
     }
 }

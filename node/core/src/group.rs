@@ -621,8 +621,8 @@ impl Groups {
         member: Member,
     ) -> Inserted {
         let route = self.routes.get(index);
-        let labels = route.map(|route| route.group_labels(labels)).unwrap_or_default();
-        let key = route.map(|route| route.group_key(&labels)).unwrap_or_default();
+        let labels = route.map_or_default(|route| route.group_labels(labels));
+        let key = route.map_or_default(|route| route.group_key(&labels));
         let receiver = route.map_or("", |route| &route.receiver);
         let adopting = self.twins(&key, receiver).filter(|group| !self.has_route(group.id));
         let adopting = adopting.map(|group| (group.route != index, group.id)).min();
@@ -874,7 +874,7 @@ mod tests {
         let Inserted::Made(id) = world.insert("g=1,a=1", 100, 100) else { panic!("not made") };
         assert_eq!(world.insert("g=1,a=1", 100, 100), Inserted::Held(id));
         assert_eq!(world.insert("g=1,a=2", 100, 100), Inserted::Joined(id));
-        assert!(matches!(world.insert("g=2,a=1", 100, 100), Inserted::Made(_)));
+        std::assert_matches!(world.insert("g=2,a=1", 100, 100), Inserted::Made(_));
         assert!(world.0.holds(ROOT, &labels("g=1,a=2"), labels("g=1,a=2").fingerprint()));
         assert!(!world.0.holds(ROOT, &labels("g=1,a=3"), labels("g=1,a=3").fingerprint()));
         assert_eq!(world.0.find(ROOT, &labels("g=1,zzz=1")).map(|group| group.id), Some(id));
@@ -1026,7 +1026,7 @@ mod tests {
         );
         let mut after = groups.reloaded(routes());
         for route in after.routes().clone().matching(&alert) {
-            assert!(matches!(after.insert(route, &alert, member), Inserted::Made(_)));
+            std::assert_matches!(after.insert(route, &alert, member), Inserted::Made(_));
         }
         for id in after.unarmed().map(|group| group.id).collect::<Vec<_>>() {
             after.arm(id, None, at(320));
@@ -1055,7 +1055,7 @@ mod tests {
         for _ in 0..2 {
             groups = groups.reloaded(Arc::clone(&routes));
             for route in routes.matching(&alert) {
-                assert!(matches!(groups.insert(route, &alert, member), Inserted::Made(_)));
+                std::assert_matches!(groups.insert(route, &alert, member), Inserted::Made(_));
             }
             for id in Vec::from_iter(groups.unarmed().map(|group| group.id)) {
                 groups.arm(id, None, at(5));
@@ -1258,11 +1258,9 @@ mod tests {
         assert_eq!(world.0.get(id).unwrap().own_members().count(), 1);
         assert!(!world.finish(&batch, &["g=a,h=1"]));
         assert!(world.0.get(id).unwrap().members.iter().all(|(_, mark)| !mark.is_moved));
-        assert!(
-            matches!(world.insert("g=a,h=3", 310, 310), Inserted::Joined(other) if other == id)
-        );
+        std::assert_matches!(world.insert("g=a,h=3", 310, 310), Inserted::Joined(other) if other == id);
         let batch = world.take(600);
         assert!(world.finish(&batch, &["g=a,h=2", "g=a,h=3"]));
-        assert!(matches!(world.insert("g=a,h=3", 700, 700), Inserted::Made(_)));
+        std::assert_matches!(world.insert("g=a,h=3", 700, 700), Inserted::Made(_));
     }
 }

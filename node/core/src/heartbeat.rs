@@ -16,9 +16,9 @@ pub const LOST: &str = "HeartbeatLost";
 pub const NAME_ANNOTATION: &str = "heartbeat";
 
 /// The alert ends after this time if no node watches the source any more.
-const LOST_LASTS: Duration = Duration::from_secs(10 * 60);
+const LOST_LASTS: Duration = Duration::from_mins(10);
 /// Splits that follow each other hide a lost heartbeat no longer than this.
-const DOUBT_MAX: Duration = Duration::from_secs(3600);
+const DOUBT_MAX: Duration = Duration::from_hours(1);
 
 /// Whether an alert is a heartbeat by any of these sets.
 #[must_use]

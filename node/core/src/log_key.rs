@@ -70,10 +70,10 @@ fn literal(text: &str) -> Option<usize> {
 
 /// Parses printed labels; rightly unless a name has a quote.
 pub(crate) fn labels(text: &str) -> Option<Labels> {
-    let mut rest = text.strip_prefix('{')?.strip_suffix('}')?;
+    let mut rest = text.strip_circumfix('{', '}')?;
     let mut pairs = Vec::with_capacity(16);
     while !rest.is_empty() {
-        let name = &rest[..rest.as_bytes().windows(2).position(|two| two == b"=\"")?];
+        let name = &rest[..rest.find("=\"")?];
         let value = &rest[name.len() + 1..];
         let (value, after) = value.split_at(literal(value)?);
         let value = match value.contains('\\') {

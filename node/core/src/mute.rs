@@ -12,7 +12,7 @@ use crate::time;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// How far ahead people are told when a route notifies again.
-const OPENS_WITHIN: Duration = Duration::from_secs(8 * 24 * 3600);
+const OPENS_WITHIN: Duration = Duration::from_hours(8 * 24);
 
 /// Why alerts were taken out of a notification; the label of the metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -14,9 +14,9 @@ use crate::label::Fingerprint;
 use crate::time::{self, natural};
 use crate::timeline::{EndCause, Event, EventKind, MutedBy, Notification, Recipient, Timeline};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 /// An alert that starts later than this after the previous one begins a new outage.
-const START_GAP_MAX: Duration = Duration::from_secs(3600);
+const START_GAP_MAX: Duration = Duration::from_hours(1);
 /// A night begins and ends at these hours.
 const NIGHT: (i8, i8) = (18, 9);
 

@@ -401,6 +401,6 @@ mod tests {
             (7, 7, 1)
         );
         days.add(noon(109), tally(0, 30 * 24 * 3600, 0));
-        assert_eq!(days.week(noon(109)).firing, Duration::from_secs(156 * 3600));
+        assert_eq!(days.week(noon(109)).firing, Duration::from_hours(156));
     }
 }

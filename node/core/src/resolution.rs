@@ -13,12 +13,12 @@ use crate::notification::Status;
 use crate::time;
 
 /// A node alone that took no post for this long may be cut off from the sources.
-const POSTS_MISSING_AFTER: Duration = Duration::from_secs(2 * 60);
+const POSTS_MISSING_AFTER: Duration = Duration::from_mins(2);
 /// The least time that sources then get to repeat their alerts.
-const GRACE_WITHOUT_POSTS: Duration = Duration::from_secs(3600);
+const GRACE_WITHOUT_POSTS: Duration = Duration::from_hours(1);
 /// After an ingest gap, an expired alert inhibits for this long, so that its targets are not notified
 /// just because they were resent first.
-const INHIBITION_GRACE: Duration = Duration::from_secs(2 * 60);
+const INHIBITION_GRACE: Duration = Duration::from_mins(2);
 
 /// What a node knows of posts that it may have missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -208,7 +208,7 @@ mod tests {
     fn a_node_alone_without_posts_gives_them_an_hour() {
         check(split(true, 280), expiring(0, 100), 3700);
         check(split(true, 0), expiring(0, 0), 3600);
-        let grace = Duration::from_secs(7200);
+        let grace = Duration::from_hours(2);
         check(IngestCoverage { grace, ..split(true, 0) }, expiring(0, 0), 7200);
         // It had ended before posts could be missed, and stays so.
         check(split(true, 0), expiring(-200, -181), 119);

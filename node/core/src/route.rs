@@ -243,8 +243,8 @@ impl Routes {
             group_by: GroupBy::Names(Vec::new()),
             has_escalation_receiver: false,
             group_wait: Duration::from_secs(30),
-            group_interval: Duration::from_secs(5 * 60),
-            repeat_interval: Duration::from_secs(4 * 3600),
+            group_interval: Duration::from_mins(5),
+            repeat_interval: Duration::from_hours(4),
             mute: Vec::new(),
             active: Vec::new(),
             labels: Labels::default(),
@@ -619,7 +619,7 @@ mod tests {
             assert_eq!(&*route.receiver, "default");
             assert_eq!(Some(route.group_by.clone()), names(&["a", "b"]));
             assert_eq!(route.group_wait, Duration::ZERO);
-            assert_eq!(route.repeat_interval, Duration::from_secs(4 * 3600));
+            assert_eq!(route.repeat_interval, Duration::from_hours(4));
         }
         assert_eq!(root.group_interval, Duration::from_secs(300));
         assert_eq!(leaf.group_interval, Duration::from_secs(7));

@@ -107,7 +107,7 @@ pub const ACKNOWLEDGEMENT: &str = "tocsin_acknowledgement";
 pub const ACKNOWLEDGEMENT_COMMENT: &str = "I'm on it";
 
 /// How long an acknowledgement lasts unless somebody says otherwise.
-pub const ACKNOWLEDGEMENT_LENGTH: Duration = Duration::from_secs(8 * 3600);
+pub const ACKNOWLEDGEMENT_LENGTH: Duration = Duration::from_hours(8);
 
 impl Silence {
     /// Whether it acknowledges an alert: it has the annotation, and its matchers are plain labels.
@@ -591,9 +591,7 @@ pub fn edit(
     let posted = Silence {
         id: input.id,
         matcher_sets,
-        receiver_matcher_sets: current
-            .map(|old| old.receiver_matcher_sets.clone())
-            .unwrap_or_default(),
+        receiver_matcher_sets: current.map_or_default(|old| old.receiver_matcher_sets.clone()),
         starts_at,
         ends_at,
         updated_at: now,
@@ -814,7 +812,7 @@ mod tests {
         replaces(input("old", (4, 100)), &old, 5, Some((5, 5)));
         replaces(input("old", (200, 300)), &old, 150, None);
         assert_eq!(post(input("old", (10, 100)), None, 0), Err(InvalidSilence::NotFound));
-        assert!(matches!(post(input("old", (20, 90)), Some(&old), 5), Ok(Edit::Update(_))));
+        std::assert_matches!(post(input("old", (20, 90)), Some(&old), 5), Ok(Edit::Update(_)));
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub const EPISODES_KEPT: usize = 5;
 pub const TIMELINES_MAX: usize = 200_000;
 
 /// How long a timeline is kept after it was written, unless the history is full.
-pub const KEPT_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+pub const KEPT_FOR: Duration = Duration::from_hours(7 * 24);
 
 /// How much of a name or comment is kept.
 const TEXT_MAX_BYTES: usize = 100;

@@ -120,7 +120,7 @@ pub fn unquoted(literal: &str) -> Option<Vec<u8>> {
         let raw = raw.strip_suffix('`').filter(|raw| !raw.contains('`'))?;
         return Some(raw.replace('\r', "").into_bytes());
     }
-    let inner = literal.strip_prefix('"')?.strip_suffix('"')?;
+    let inner = literal.strip_circumfix('"', '"')?;
     let mut out = Vec::with_capacity(inner.len());
     let mut runes = inner.chars();
     while !runes.as_str().is_empty() {

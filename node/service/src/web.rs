@@ -63,7 +63,7 @@ impl Default for Limits {
             header_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(120),
             // Prometheus and every other client of Go's keep theirs for up to five minutes.
-            keep_alive_timeout: Duration::from_secs(6 * 60),
+            keep_alive_timeout: Duration::from_mins(6),
             header_max_bytes: 64 * 1024,
             headers_max: 128,
             connections_max: 20_000,

@@ -615,7 +615,7 @@ mod tests {
     #[track_caller]
     fn check(text: &str, expected: &str) {
         let document = parse(text, "t.yml").unwrap();
-        assert_eq!(document.root().map(print).unwrap_or_default(), expected);
+        assert_eq!(document.root().map_or_default(print), expected);
     }
 
     #[track_caller]

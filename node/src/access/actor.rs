@@ -64,7 +64,7 @@ impl Actor {
 
     /// The identity as silences store it; empty without a login.
     pub(crate) fn login(&self) -> String {
-        self.name().map(|_| self.identity.to_string()).unwrap_or_default()
+        self.name().map_or_default(|_| self.identity.to_string())
     }
 
     /// The name under which the actor's changes are shown to others; empty if none is known.

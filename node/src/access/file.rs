@@ -103,7 +103,7 @@ impl AccessFile {
 }
 
 fn load(path: &Path, gate: Option<&Gate>) -> Result<AccessPolicy, Mistakes> {
-    let users = gate.map(Gate::user_names).unwrap_or_default();
+    let users = gate.map_or_default(Gate::user_names);
     let reading = AccessPolicy::load(path, &users)?;
 
     for warning in &reading.warnings {

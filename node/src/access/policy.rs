@@ -62,7 +62,7 @@ impl AccessPolicy {
     }
 
     fn read(root: &Section<'_>, users: &[String]) -> Self {
-        let entries = root.field("tokens").map(|field| field.entries()).unwrap_or_default();
+        let entries = root.field("tokens").map_or_default(|field| field.entries());
         let mut tokens = HashMap::new();
         for (name, field) in &entries {
             for hash in hashes(field) {
@@ -196,7 +196,7 @@ impl AccessGrant {
         let roles = Vec::from_iter(listed.iter().filter_map(role));
         let has_groups = proxy.is_some_and(|proxy| proxy.has("groups_header"));
         Self {
-            scope: section.field("matchers").map(|field| scope(&field, &roles)).unwrap_or_default(),
+            scope: section.field("matchers").map_or_default(|field| scope(&field, &roles)),
             roles,
             anonymous,
             users: names(section, "users", |_| None),

@@ -168,7 +168,7 @@ fn alert_json((index, alert): (usize, AlertTimeline)) -> Vec<u8> {
 fn csv_row((view, alerts): (OutageView, impl Iterator<Item = AlertTimeline>)) -> Vec<u8> {
     let cells = [
         rfc3339_seconds(view.starts_at),
-        view.ends_at.map(rfc3339_seconds).unwrap_or_default(),
+        view.ends_at.map_or_default(rfc3339_seconds),
         view.end_text().to_owned(),
         view.severity.clone(),
         view.name.clone(),

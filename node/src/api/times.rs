@@ -35,7 +35,7 @@ pub(super) fn parts<const IS_STRICT: bool>(
     sent: Option<PostedTime<IS_STRICT>>,
 ) -> (Option<Timestamp>, Offset) {
     let sent = sent.and_then(|PostedTime(time)| time);
-    (sent.map(|time| time.at), sent.map(|time| time.offset).unwrap_or_default())
+    (sent.map(|time| time.at), sent.map_or_default(|time| time.offset))
 }
 
 /// Appends a timestamp in quotes, to the millisecond, as API v2 prints it.

@@ -16,7 +16,7 @@ use crate::notify::integrations::opsgenie;
 use crate::notify::{Integration, Settings};
 
 /// Time intervals are compared at these steps, for eight days.
-const STEP: Duration = Duration::from_secs(15 * 60);
+const STEP: Duration = Duration::from_mins(15);
 const STEPS: u32 = 8 * 24 * 4;
 
 /// By route key, receiver and position. Integrations that always keep Alertmanager's alias have no

@@ -82,7 +82,7 @@ pub fn secret_keys(text: &str) -> Result<BTreeMap<String, bool>, Mistakes> {
     rules.secrets = Some(RefCell::default());
     let document = yaml::parse(text, "")?;
     document.read(|root| parts(root, &rules, None))?;
-    Ok(rules.secrets.map(RefCell::into_inner).unwrap_or_default())
+    Ok(rules.secrets.map_or_default(RefCell::into_inner))
 }
 
 /// Reads a text that a server has shown: it has placeholders for secrets, and inherited values beside others that exclude them.
@@ -111,7 +111,7 @@ pub(super) fn mode(features: Features) -> Mode {
 pub fn expand(path: &Path) -> Result<String, Mistakes> {
     let File { text, name, .. } = file(path)?;
     let document = parse(&text, &name, Features { expand_env: true, ..Features::default() })?;
-    Ok(document.root().map(|root| Value::from(root).to_string()).unwrap_or_default())
+    Ok(document.root().map_or_default(|root| Value::from(root).to_string()))
 }
 
 pub(super) fn parse(text: &str, name: &str, features: Features) -> Result<Document, Mistakes> {

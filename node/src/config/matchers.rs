@@ -44,7 +44,7 @@ fn equal_matchers<'a>(
     key: &'static str,
     matchers: &mut Vec<(Matcher, Field<'a>)>,
 ) {
-    for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
+    for (name, field) in block.field(key).map_or_default(|field| field.entries()) {
         check_classic(name, &field);
         if field.is_null() {
             let hint = "write \"\" if that is intended";
@@ -62,7 +62,7 @@ fn regex_matchers<'a>(
     key: &'static str,
     matchers: &mut Vec<(Matcher, Field<'a>)>,
 ) {
-    for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
+    for (name, field) in block.field(key).map_or_default(|field| field.entries()) {
         check_classic(name, &field);
         // Alertmanager shows an empty expression as null.
         if field.is_null() && !block.rules.shown {

@@ -236,7 +236,7 @@ fn advise_of_indented_keys(block: &Block<'_>, parent: Parent<'_>) {
     };
 
     for form in ["match", "match_re"] {
-        for (name, field) in block.given(form).map(|field| field.entries()).unwrap_or_default() {
+        for (name, field) in block.given(form).map_or_default(|field| field.entries()) {
             if KEYS.contains(&name) || (name == "receiver" && is_missing_receiver(&field)) {
                 block.rules.advise(
                     &field,
@@ -353,7 +353,7 @@ fn labels(block: &mut Block<'_>) -> Vec<(String, String)> {
         block.note_firing_only_except(&[]);
     }
 
-    for (name, field) in block.field("labels").map(|field| field.entries()).unwrap_or_default() {
+    for (name, field) in block.field("labels").map_or_default(|field| field.entries()) {
         if !block.rules.mode.names().allows(name) {
             field.mistake(format!("{name:?} is not a valid label name"));
         }

@@ -133,7 +133,7 @@ impl Finding {
             FlawKind::TimeZone(_) => ("fail", "use an IANA name such as Europe/Berlin"),
             FlawKind::Regex(_) => ("fail", "use RE2 syntax, in which .* matches any text"),
         };
-        let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
+        let place = place.map_or_default(|place| format!("{place}: "));
 
         Self {
             message: format!("this template will {effect}: {place}{kind}"),

@@ -62,7 +62,7 @@ pub(crate) fn read(root: &Section<'_>, rules: &Rules) -> (Global, Value) {
     let mut block = Block::new(root.section_or_empty("global"), rules);
     let mut global = keys(&mut block);
 
-    global.written = root.given("global").map(|field| hashes(field.node())).unwrap_or_default();
+    global.written = root.given("global").map_or_default(|field| hashes(field.node()));
     (global, block.finish())
 }
 

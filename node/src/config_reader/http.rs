@@ -477,8 +477,7 @@ fn connect_headers(block: &mut Block<'_>) -> Vec<(String, Vec<Secret>)> {
     // The URL may hold a password.
     block.digest_secret("proxy_url");
     block.note_secret("proxy_connect_header");
-    for (name, field) in
-        block.field("proxy_connect_header").map(|field| field.entries()).unwrap_or_default()
+    for (name, field) in block.field("proxy_connect_header").map_or_default(|field| field.entries())
     {
         let secrets: Vec<Secret> = field.list().iter().filter_map(|item| item.secret()).collect();
         shown.push((name.to_owned(), Value::List(secrets.iter().map(|_| HIDDEN.into()).collect())));
@@ -499,7 +498,7 @@ pub(crate) fn headers(
 ) -> Vec<(String, Vec<Source>)> {
     let mut headers = Vec::new();
     let mut shown = Vec::new();
-    for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
+    for (name, field) in block.field(key).map_or_default(|field| field.entries()) {
         let canonical = canonical_header(name);
         if reserved && RESERVED.contains(&canonical.as_str()) {
             field.mistake(format!("setting header {canonical:?} is not allowed"));

@@ -534,9 +534,7 @@ impl<'a> Block<'a> {
     /// Reads texts by names that the user chooses, sorted by name.
     pub(crate) fn map(&mut self, key: &'static str) -> Vec<(String, String)> {
         let mut map: Vec<(String, String)> = Vec::new();
-        for (name, field) in
-            self.section.field(key).map(|field| field.entries()).unwrap_or_default()
-        {
+        for (name, field) in self.section.field(key).map_or_default(|field| field.entries()) {
             let Some(text) = field.text() else { continue };
             map.push((name.to_owned(), text));
         }
@@ -561,7 +559,7 @@ impl<'a> Block<'a> {
 
     /// As [`Block::trees`], but not shown.
     pub(crate) fn own_trees(&self, key: &'static str) -> Vec<(String, Tree)> {
-        let entries = self.section.field(key).map(|field| field.entries()).unwrap_or_default();
+        let entries = self.section.field(key).map_or_default(|field| field.entries());
         let tree = |(name, field): &(&str, Field<'_>)| ((*name).to_owned(), Tree::of(field.node()));
         let mut trees: Vec<(String, Tree)> = entries.iter().map(tree).collect();
         trees.sort_by(|left, right| left.0.cmp(&right.0));

@@ -214,7 +214,7 @@ impl KafkaWriter {
         let topics = client.list_topics().await?;
         let topic = topics.into_iter().find(|topic| topic.name == self.config.topic);
         let partitions: Vec<i32> =
-            topic.map(|topic| topic.partitions.into_iter().collect()).unwrap_or_default();
+            topic.map_or_default(|topic| topic.partitions.into_iter().collect());
         let hash = murmur2(self.key.as_bytes()) as usize & 0x7fff_ffff;
         let partition = partitions.get(hash.checked_rem(partitions.len()).unwrap_or(0));
         let Some(partition) = partition else { return Err(KafkaError::NoTopic) };

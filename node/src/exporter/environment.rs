@@ -113,7 +113,7 @@ mod tests {
         assert!(with("", &[("INSECURE", "True")]).0.insecure);
         assert!(!with("tls_config: {ca_file: ca.pem}", &[("INSECURE", "true")]).0.insecure);
         let (config, _) = with("", &[("CERTIFICATE", "ca.pem")]);
-        assert!(matches!(config.tls.ca, Source::File(path) if path.ends_with("ca.pem")));
+        std::assert_matches!(config.tls.ca, Source::File(path) if path.ends_with("ca.pem"));
     }
 
     #[test]

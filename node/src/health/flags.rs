@@ -172,7 +172,7 @@ fn of_process(options: &Options, external_url: &str) -> Vec<(&'static str, Strin
         ("web.creator-header", sorted(&options.web_creator_header).to_lowercase()),
         ("web.enable-receiver-test", sorted(options.web_enable_receiver_test)),
         ("web.listen-address", sorted(&options.web_listen_addresses)),
-        ("web.external-url", Url::parse(external_url).map(without_secrets).unwrap_or_default()),
+        ("web.external-url", Url::parse(external_url).map_or_default(without_secrets)),
         ("web.route-prefix", sorted(&options.web_route_prefix)),
         ("web.config.file", path(options.web_config_file.as_deref())),
         ("web.access-file", path(options.web_access_file.as_deref())),

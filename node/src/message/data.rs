@@ -57,7 +57,7 @@ impl Alert {
     /// says so.
     #[must_use]
     pub fn into_catch_up(self) -> Self {
-        let ended_at = self.ends_at.map(|end| end.at).unwrap_or_default();
+        let ended_at = self.ends_at.map_or_default(|end| end.at);
         let note = format!("already resolved at {ended_at:.0}");
         Self {
             status: AlertStatus::Firing,

@@ -128,7 +128,7 @@ fn read(block: &mut Block<'_>, global: &Global) -> Receiver {
 }
 
 fn labels(block: &mut Block<'_>, name: &str) -> Labels {
-    let entries = block.field("labels").map(|field| field.entries()).unwrap_or_default();
+    let entries = block.field("labels").map_or_default(|field| field.entries());
     let mut labels: Vec<(String, String)> = Vec::new();
     for (label, field) in entries {
         let Some(value) = field.text() else { continue };

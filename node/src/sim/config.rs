@@ -272,7 +272,7 @@ impl Endpoint {
     }
 
     pub(super) fn index_in(host: &str) -> Option<usize> {
-        host.strip_prefix("endpoint")?.strip_suffix(".test")?.parse().ok()
+        host.strip_circumfix("endpoint", ".test")?.parse().ok()
     }
 }
 

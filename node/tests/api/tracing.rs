@@ -92,10 +92,7 @@ fn number(bytes: &[u8], wanted: u64) -> u64 {
 }
 
 fn text(bytes: &[u8], path: &[u64]) -> String {
-    below(bytes, path)
-        .first()
-        .map(|text| String::from_utf8(text.clone()).unwrap())
-        .unwrap_or_default()
+    below(bytes, path).first().map_or_default(|text| String::from_utf8(text.clone()).unwrap())
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -140,7 +137,7 @@ impl Span {
     fn read(message: &[u8]) -> Self {
         let (start, end) = (number(message, 7), number(message, 8));
         assert!(1_600_000_000_000_000_000 < start && start <= end, "{start} {end}");
-        let first = |place| below(message, &[place]).first().map(|id| hex(id)).unwrap_or_default();
+        let first = |place| below(message, &[place]).first().map_or_default(|id| hex(id));
         let status = below(message, &[15]).first().cloned();
         Self {
             trace: first(1),

@@ -10,7 +10,7 @@ use tocsin_core::time::since;
 /// A sender may stamp the new alert's start shortly before the old alert's end.
 const OVERLAP_MAX: Duration = Duration::from_secs(1);
 /// The new alert first waits for its rule's `for`.
-const GAP_MAX: Duration = Duration::from_secs(15 * 60);
+const GAP_MAX: Duration = Duration::from_mins(15);
 /// A single replacement may be a coincidence.
 const REPLACEMENTS_MIN: usize = 2;
 

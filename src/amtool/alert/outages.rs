@@ -80,7 +80,7 @@ fn table(outages: &[OutageView], context: &Context<'_>) -> Table {
         labels.remove("alertname");
 
         let date = |at: jiff::Timestamp| context.date(&at.into());
-        let end = outage.ends_at.map(|at| date(at) + ", ").unwrap_or_default() + outage.end_text();
+        let end = outage.ends_at.map_or_default(|at| date(at) + ", ") + outage.end_text();
 
         let mut notified = outage.notified_text();
         let mut acknowledged = outage.acknowledged_by.join(", ");

@@ -77,7 +77,7 @@ fn group(section: &Section<'_>) -> Notification {
 }
 
 fn labels(section: &Section<'_>) -> Labels {
-    let entries = section.field("labels").map(|field| field.entries()).unwrap_or_default();
+    let entries = section.field("labels").map_or_default(|field| field.entries());
     let label = |(name, field): &(&str, Field<'_>)| {
         if field.is_null() {
             field.mistake_with_hint("the label has no value", "write it as name: value");

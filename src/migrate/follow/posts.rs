@@ -30,7 +30,7 @@ impl Posts {
             self.ends.iter().filter(|(hash, (_, is_new))| *is_new && ours.contains_key(hash));
         for (hash, (end, _)) in fresh {
             // With another `resolve_timeout`, the same post gives another end.
-            let life = ours.get(hash).map(|alert| alert.life).unwrap_or_default();
+            let life = ours.get(hash).map_or_default(|alert| alert.life);
             let has_it = theirs.get(hash).is_some_and(|alert| {
                 let latest_end = alert.ends_at.max(time::add(alert.posted_at(), life));
                 end.duration_since(latest_end) < SAME_END_WITHIN

@@ -138,7 +138,7 @@ impl Node {
 
     /// The body of an answer; empty without one.
     pub(crate) fn get(&self, path: &str) -> String {
-        http::get(self.port, path).map(|answer| answer.body).unwrap_or_default()
+        http::get(self.port, path).map_or_default(|answer| answer.body)
     }
 
     /// A page as a browser shows its text, more or less.

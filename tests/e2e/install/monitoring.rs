@@ -110,7 +110,7 @@ fn rules_are_accepted_and_every_alert_has_a_page() {
     }
     // | `metric` | on | when | alert |
     let table = read("docs/reference/metrics.md");
-    let rows = table.lines().filter_map(|row| row.strip_prefix("| `")?.strip_suffix(" |"));
+    let rows = table.lines().filter_map(|row| row.strip_circumfix("| `", " |"));
     let rows: Vec<_> = rows.filter(|row| row.matches(" | ").count() == 3).collect();
     assert!(rows.len() > 10, "{rows:?}");
     for row in rows {

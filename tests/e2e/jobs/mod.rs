@@ -67,7 +67,7 @@ fn with_alerts(sink: &Sink, ports: &[u16], job: impl FnOnce()) {
 #[track_caller]
 fn assert_no_duplicates(sink: &Sink) {
     throughout("no alert is notified twice", Duration::from_millis(1500), || {
-        notified(sink).windows(2).all(|pair| pair[0] != pair[1])
+        notified(sink).array_windows().all(|[one, next]| one != next)
     });
 }
 

@@ -98,10 +98,8 @@ fn manual_has_every_receiver() {
 #[test]
 fn manual_has_every_path_of_the_api() {
     let document = include_str!("../../../node/src/api/openapi.json");
-    let paths: Vec<_> = document
-        .lines()
-        .filter_map(|line| line.strip_prefix("  \"/")?.strip_suffix("\": {"))
-        .collect();
+    let paths: Vec<_> =
+        document.lines().filter_map(|line| line.strip_circumfix("  \"/", "\": {")).collect();
     assert!(paths.len() > 10, "{paths:?}");
     for path in paths {
         assert!(

@@ -27,7 +27,7 @@ pub(super) fn spans(cell: &str) -> impl Iterator<Item = &str> {
 
 /// The content of a cell that is code rather than prose.
 pub(super) fn literal(cell: &str) -> Option<&str> {
-    cell.strip_prefix('`')?.strip_suffix('`')
+    cell.strip_circumfix('`', '`')
 }
 
 /// The code spans in the first column of all tables.

@@ -113,5 +113,5 @@ fn renderer() -> impl Fn(&str) -> String {
     let data = Data::new(&Group::default(), vec![alert], "");
     let rendering = Templates::load(&[]).expect("built in").over(&data, Timestamp::UNIX_EPOCH);
 
-    move |text| rendering.text(text).err().map(|error| error.to_string()).unwrap_or_default()
+    move |text| rendering.text(text).err().map_or_default(|error| error.to_string())
 }

@@ -40,8 +40,7 @@ fn every_target_can_be_fuzzed() {
         |path: std::path::PathBuf| path.file_stem().map(|s| s.to_string_lossy().into_owned());
     let files = std::fs::read_dir(fuzz.join("fuzz_targets")).expect("readable").flatten();
     let files: BTreeSet<_> = files.filter_map(|file| stem(file.path())).collect();
-    let named =
-        manifest.lines().filter_map(|line| line.strip_prefix("name = \"")?.strip_suffix('"'));
+    let named = manifest.lines().filter_map(|line| line.strip_circumfix("name = \"", '"'));
     let named: BTreeSet<_> =
         named.filter(|name| *name != "tocsin-fuzz").map(str::to_owned).collect();
     assert_eq!(listed, files);

@@ -214,7 +214,7 @@ fn server_row(backend: &Backend, server: &Server, legends: bool, now_ms: u64) ->
         row.set("hanafail", totals.observed_failures);
     }
     row.set("status", &now.status);
-    row.set("throttle", now.throttle.map(|t| t.to_string()).unwrap_or_default());
+    row.set("throttle", now.throttle.map_or_default(|t| t.to_string()));
     set_checks(&mut row, &now);
     if legends {
         let target = server.target();
@@ -234,7 +234,7 @@ fn set_checks(row: &mut Row, now: &ServerSnapshot) {
     let (rise, fall) = now.health.thresholds();
     let running = if now.running { "* " } else { "" };
     row.set("check_status", format!("{running}{}", now.result.status.code()));
-    row.set("check_code", now.result.http.map(|c| c.to_string()).unwrap_or_default());
+    row.set("check_code", now.result.http.map_or_default(|c| c.to_string()));
     row.set("check_desc", now.result.status.description());
     row.set("last_chk", &now.result.info);
     row.set_all([

@@ -97,7 +97,7 @@ fn facts(server: &Server, state: &ServerSnapshot, row: &Row, total: &Row) -> Vec
     let result = &state.result;
     let (check, why) = match state.last_check() {
         Some(_) => {
-            let code = result.http.map(|code| format!("/{code}")).unwrap_or_default();
+            let code = result.http.map_or_default(|code| format!("/{code}"));
             (format!("{}{code} in {} ms", result.status.code(), result.duration_ms), &*result.info)
         }
         None if server.wants_checks() => ("none yet".to_owned(), ""),

@@ -80,7 +80,7 @@ fn result_address(view: &View<'_>, form: &str, outcome: Outcome) -> String {
     if query_value(form, OWN_FORM).is_empty() {
         return format!("{}{result}", view.page());
     }
-    let why = outcome.cause.map(|cause| crate::config::word(&cause)).unwrap_or_default();
+    let why = outcome.cause.map_or_default(|cause| crate::config::word(&cause));
     let mut fields = vec![("why", why)];
     fields.extend(["b", "action"].map(|name| (name, query_value(form, name))));
     fields.extend(outcome.servers.into_iter().map(|server| ("s", server)));

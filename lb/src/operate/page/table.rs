@@ -67,7 +67,7 @@ pub(super) fn name(row: &Row) -> String {
 
 pub(super) fn cell(row: &Row, field: &str) -> Cell {
     let value = row.get(field);
-    let time = |field| row.get(field).parse().map(duration).unwrap_or_default();
+    let time = |field| row.get(field).parse().map_or_default(duration);
 
     match field {
         "lastsess" | "downtime" => Cell { text: time(field), ..Cell::default() },

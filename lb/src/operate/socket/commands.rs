@@ -314,7 +314,7 @@ fn set_tls(tls: &mut TlsServer, word: &str, value: &str) -> Result<(), Refused> 
             tls.key = Some(value.into());
         }
         ("sni", _) => {
-            let name = value.strip_prefix("str(").and_then(|name| name.strip_suffix(')'));
+            let name = value.strip_circumfix("str(", ')');
             tls.server_name = Some(name.ok_or_else(|| bad("'sni' expects str(<name>)."))?.into());
         }
         // `verifyhost` counts only without `sni`, as in HAProxy.

@@ -39,7 +39,7 @@ pub(super) fn show(lb: &Balancer, level: Level, words: &[&str]) -> String {
         ["cli", "sockets"] => {
             let topology = lb.topology.load();
             let socket = topology.config.admin_socket.as_ref();
-            let path = socket.map(|s| s.path.display().to_string()).unwrap_or_default();
+            let path = socket.map_or_default(|s| s.path.display().to_string());
             let level = word(&socket.map_or(Level::Admin, |s| s.level));
             format!("# socket lvl processes\nunix@{path} {level} all\n")
         }

@@ -479,7 +479,7 @@ mod tests {
     #[tokio::test]
     async fn an_ingest_gap_in_the_future_moves_back_with_the_clock() {
         let (cluster, _) = start(Options::alone()).await;
-        let (now_ms, hour) = (cluster.core.now_ms(), Duration::from_secs(3_600));
+        let (now_ms, hour) = (cluster.core.now_ms(), Duration::from_hours(1));
         cluster.clock_leaps(hour);
         assert_eq!(cluster.view().ingest_gap(now_ms), None);
         cluster.clock_set_back(hour);
@@ -508,6 +508,9 @@ mod tests {
         let options = || Options { storage: Some(dir.path().into()), ..Options::alone() };
         let _first = start(options()).await;
         let second = Cluster::start(options(), Vec::new(), clocks(), CancellationToken::new());
-        assert!(matches!(second.await.err(), Some(ClusterError::Store(StoreError::Locked { .. }))));
+        std::assert_matches!(
+            second.await.err(),
+            Some(ClusterError::Store(StoreError::Locked { .. }))
+        );
     }
 }

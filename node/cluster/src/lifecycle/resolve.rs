@@ -32,7 +32,7 @@ pub(super) async fn periodically(core: &Arc<Core>) {
             tokio::time::sleep(RESOLVE_SOON).await;
         }
 
-        if Duration::from_secs(3600) <= mono::now().saturating_sub(warned_at) {
+        if Duration::from_hours(1) <= mono::now().saturating_sub(warned_at) {
             warned_at = mono::now();
             warn_of_trust(core);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::member::{Members, Peer};
 
 /// A member that was heard more recently may only be restarting.
-const SILENT_MIN: Duration = Duration::from_secs(5 * 60);
+const SILENT_MIN: Duration = Duration::from_mins(5);
 
 // `name` is a member's name, its address, or a configured host name that does not resolve.
 impl Members {

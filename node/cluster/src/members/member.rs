@@ -15,7 +15,7 @@ use super::owner;
 use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
 
 /// A member that is not live, or whose records have not come since it is back, makes the cluster split for this long.
-pub(crate) const PARTITIONED_FOR: Duration = Duration::from_secs(3600);
+pub(crate) const PARTITIONED_FOR: Duration = Duration::from_hours(1);
 /// An offset is uncertain by half its round trip. A Ping that a partition held up measures nothing.
 const OFFSET_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 
@@ -527,7 +527,7 @@ mod tests {
 
     fn members() -> Members {
         let me = Member { me: true, state: MemberState::Live, ..me() };
-        Members::new(me, true, BOUND, Duration::from_secs(6 * 3600))
+        Members::new(me, true, BOUND, Duration::from_hours(6))
     }
 
     fn info(incarnation: u64) -> PeerInfo {

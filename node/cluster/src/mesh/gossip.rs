@@ -21,7 +21,7 @@ use crate::mesh;
 use crate::wire::bridge::{Bridge, BridgeTransport};
 
 /// chitchat sends the whole digest in one datagram: dead generations must go soon.
-const DEAD_GRACE: Duration = Duration::from_secs(10 * 60);
+const DEAD_GRACE: Duration = Duration::from_mins(10);
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
 /// Rounds while all members agree.
 const ROUND_EVERY: Duration = Duration::from_secs(5);

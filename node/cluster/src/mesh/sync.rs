@@ -269,7 +269,7 @@ async fn send_records(
 
 /// An unreadable batch is skipped; the next sync finds the difference again.
 fn decode(records: Records) -> Vec<Record> {
-    record::decode(records.batch).map(|(records, _)| records).unwrap_or_default()
+    record::decode(records.batch).map_or_default(|(records, _)| records)
 }
 
 async fn send(tx: &mpsc::Sender<Message>, message: Message) -> Result<(), SyncError> {

@@ -1,11 +1,10 @@
 //! The data directory: its lock, this node's id and generation, names of files.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::FlockOperation;
 use tracing::warn;
 
 use super::UnreadableFiles;
@@ -49,10 +48,10 @@ impl Lock {
             }
             opened => opened.map_err(StoreError::io(&path))?,
         };
-        match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        match file.try_lock() {
             Ok(()) => Ok(Self { _file: Some(file) }),
-            Err(rustix::io::Errno::WOULDBLOCK) => Err(StoreError::Locked { path }),
-            Err(error) => Err(StoreError::Io { path, source: error.into() }),
+            Err(TryLockError::WouldBlock) => Err(StoreError::Locked { path }),
+            Err(TryLockError::Error(source)) => Err(StoreError::Io { path, source }),
         }
     }
 }
@@ -230,7 +229,7 @@ mod tests {
     fn a_directory_has_one_user() {
         let dir = tempfile::tempdir().unwrap();
         let lock = Lock::take(dir.path()).unwrap();
-        assert!(matches!(Lock::take(dir.path()), Err(StoreError::Locked { .. })));
+        std::assert_matches!(Lock::take(dir.path()), Err(StoreError::Locked { .. }));
         drop(lock);
         assert!(Lock::take(dir.path()).is_ok());
     }

@@ -192,6 +192,6 @@ mod tests {
         bytes.extend_from_slice(&[0; 10_000]);
         assert_eq!(prefix(&bytes), (ENTRIES, End::Clean));
         bytes.push(1);
-        assert!(matches!(prefix(&bytes), (ENTRIES, End::Broken { .. })));
+        std::assert_matches!(prefix(&bytes), (ENTRIES, End::Broken { .. }));
     }
 }

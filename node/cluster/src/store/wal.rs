@@ -39,7 +39,7 @@ const RESERVE_STEP: u64 = 1024 * 1024;
 const ZEROS_BYTES: u64 = 8 * 1024;
 const _: () = assert!(QUEUE_MAX_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
 /// A snapshot is written at least this often when anything was appended.
-const SNAPSHOT_EVERY: Duration = Duration::from_secs(15 * 60);
+const SNAPSHOT_EVERY: Duration = Duration::from_mins(15);
 /// Pause after a failed snapshot or segment.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 

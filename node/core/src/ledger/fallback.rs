@@ -103,7 +103,7 @@ impl Ledger {
     pub fn pending_firing(&self, group: &GroupState<'_>, policy: &Policy) -> Vec<AlertHash> {
         let content = self.message(group, policy, Scope::Everything);
         let content = content.filter(|content| self.notifies_firing(content, group, policy));
-        content.map(|content| content.firing).unwrap_or_default()
+        content.map_or_default(|content| content.firing)
     }
 
     /// Roughly since when the message with these [pending](Self::pending_firing) alerts is due.

@@ -11,7 +11,7 @@ use crate::notification::{GroupState, MemberState, MuteCause, Policy};
 use crate::time;
 
 /// How long a finished row overrides older copies of itself.
-const FINISHED_KEEP: Duration = Duration::from_secs(2 * 3600);
+const FINISHED_KEEP: Duration = Duration::from_hours(2);
 
 /// A notification about one alert that will not be delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

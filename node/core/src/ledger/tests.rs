@@ -150,8 +150,8 @@ fn policy(keeps_incidents: bool, send_resolved: bool, muted_ends_now: bool) -> P
         repeat_interval,
         group_interval: Duration::from_secs(300),
         timeout: Duration::from_secs(300),
-        max_delay: Duration::from_secs(3600),
-        retention: Duration::from_secs(120 * 3600),
+        max_delay: Duration::from_hours(1),
+        retention: Duration::from_hours(5 * 24),
     }
 }
 

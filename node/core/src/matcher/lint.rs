@@ -66,9 +66,9 @@ fn misspelt(matcher: &Matcher) -> Option<(&'static str, Matcher)> {
     let value = matcher.value();
     let as_regex = MatchOp::from_flags(matcher.op().is_equal(), true);
 
-    let quoted = QUOTES.into_iter().find_map(|(name, open, close)| {
-        Some((name, value.strip_prefix(open)?.strip_suffix(close)?))
-    });
+    let quoted = QUOTES
+        .into_iter()
+        .find_map(|(name, open, close)| Some((name, value.strip_circumfix(open, close)?)));
 
     let (literal, op, meant) = match quoted {
         Some((name, inner)) => (name, matcher.op(), inner.to_owned()),

@@ -19,7 +19,7 @@ use crate::time;
 /// The annotation of a silence that ended because no file lists it, and not by hand.
 const UNLISTED: &str = "tocsin_removed_from_files";
 /// How long silences outlast the last node that lists them, which may be restarting.
-pub const UNLISTED_GRACE: Duration = Duration::from_secs(5 * 60);
+pub const UNLISTED_GRACE: Duration = Duration::from_mins(5);
 /// As many as three hexadecimal digits count.
 const GENERATIONS: u16 = 0x1000;
 

@@ -148,7 +148,7 @@ mod tests {
     use crate::label::Labels;
     use crate::matcher::{Mode, parse_matchers};
 
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
     /// One that began an hour ago and has so many hours left.

@@ -9,7 +9,7 @@ use crate::interval::TimeInterval;
 use crate::time;
 
 /// How long before its start an occurrence becomes a silence.
-const LEAD: Duration = Duration::from_secs(10 * 60);
+const LEAD: Duration = Duration::from_mins(10);
 const WEEK_MINUTES: i64 = 7 * 24 * 60;
 /// 1970 began on a Thursday.
 const FIRST_MONDAY_MINUTES: i64 = 4 * 24 * 60;

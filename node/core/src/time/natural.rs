@@ -12,7 +12,7 @@ use super::{add, sub};
 /// The hour of a day that is named without a time.
 const MORNING: i8 = 9;
 /// Ten years: more is a typing error.
-const SPAN_MAX: Duration = Duration::from_secs(3653 * 86_400);
+const SPAN_MAX: Duration = Duration::from_hours(3653 * 24);
 
 /// When and where a text was written.
 #[derive(Debug, Clone)]
@@ -296,11 +296,7 @@ mod tests {
             let shown = |(start, end): (Timestamp, Timestamp)| {
                 format!("{} to {}", start.strftime("%d %H:%M"), end.strftime("%d %H:%M"))
             };
-            assert_eq!(
-                here("UTC0").period(text).map(shown).unwrap_or_default(),
-                expected,
-                "{text}"
-            );
+            assert_eq!(here("UTC0").period(text).map_or_default(shown), expected, "{text}");
         }
     }
 

@@ -11,7 +11,7 @@ pub type AnyLiteral = Vec<String>;
 #[must_use]
 pub fn required_literals(text: &str) -> Vec<AnyLiteral> {
     let translated = translate::translate(&format!("^(?:{text})$")).ok();
-    translated.and_then(|text| shape::parse(&text)).map(|hir| required(&hir)).unwrap_or_default()
+    translated.and_then(|text| shape::parse(&text)).map_or_default(|hir| required(&hir))
 }
 
 /// Maps all cases of an ASCII letter to its lower case.

@@ -73,14 +73,14 @@ fn compose(
 
 impl Arrival {
     fn describe(&self, when: &str) -> String {
-        let via = self.via.map(|proxy| format!(" via {proxy}")).unwrap_or_default();
+        let via = self.via.map_or_default(|proxy| format!(" via {proxy}"));
         format!("{when} from {}{via}", self.from)
     }
 }
 
 /// A restart clears a node's arrivals, so only the time since the latest start is fully known.
 fn describe_start(members: &[Member], now: Timestamp) -> String {
-    let ago = latest_start(members).map(|at| format!(" {} ago", age(at, now))).unwrap_or_default();
+    let ago = latest_start(members).map_or_default(|at| format!(" {} ago", age(at, now)));
     let node = if members.len() == 1 { "the node" } else { "the last node" };
 
     format!("{node} started{ago}")

@@ -23,7 +23,7 @@ const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// [`probe`] goes on to the next file after this time.
 const PROBE_PATIENCE: Duration = Duration::from_millis(5);
 /// Contents that nobody asks for are forgotten after this time, when a new file is read.
-const KEEP_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+const KEEP_FOR: Duration = Duration::from_hours(7 * 24);
 
 static LAST_GOOD: Mutex<BTreeMap<PathBuf, KnownFile>> = Mutex::new(BTreeMap::new());
 

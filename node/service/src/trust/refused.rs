@@ -16,7 +16,7 @@ use crate::metrics::Counter;
 use crate::throttle::LogThrottle;
 
 /// How long an address counts as a sender's after its last post or refusal.
-const SENDER_KEEP: Duration = Duration::from_secs(24 * 3600);
+const SENDER_KEEP: Duration = Duration::from_hours(24);
 /// Beyond this number, the sender that has been quiet longest is forgotten.
 const SENDERS_MAX: usize = 1024;
 const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(600);

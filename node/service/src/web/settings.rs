@@ -149,7 +149,7 @@ fn read(root: &Section<'_>, folder: &Path) -> WebSettings {
             headers = field.entries().into_iter().filter_map(header).collect();
         }
     }
-    let entries = root.given("basic_auth_users").map(|field| field.entries()).unwrap_or_default();
+    let entries = root.given("basic_auth_users").map_or_default(|field| field.entries());
     let names: Vec<&str> = entries.iter().map(|(name, _)| *name).collect();
     let read_only = read_only(root, &names);
     let users = entries.into_iter().filter_map(user).collect();

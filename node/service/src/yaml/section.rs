@@ -237,7 +237,7 @@ impl<'a> Section<'a> {
 
     /// The items of a list; none when the key is absent or `null`.
     pub fn list(&self, key: &'static str) -> Vec<Field<'a>> {
-        self.field(key).map(|field| field.list()).unwrap_or_default()
+        self.field(key).map_or_default(|field| field.list())
     }
 
     /// The texts of a list.

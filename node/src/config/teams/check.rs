@@ -321,7 +321,7 @@ fn check_paths(root: &Section<'_>, version: &Version, is_node: bool) -> Vec<Mist
 
 /// `*` stands for each receiver that has no fallback of its own. An empty value is no fallback.
 fn fallbacks(root: &Section<'_>, version: &Version, receivers: &[Receiver]) -> Vec<FallbackRule> {
-    let mut entries = root.given("fallbacks").map(|field| field.entries()).unwrap_or_default();
+    let mut entries = root.given("fallbacks").map_or_default(|field| field.entries());
     entries.sort_by_key(|(name, _)| *name != "*");
 
     let mut rules = Vec::new();

@@ -213,18 +213,12 @@ fn files_of_secrets_are_relative_to_different_places() {
     let Settings::OpsGenie(opsgenie) = &opsgenie.config else { panic!("no opsgenie") };
     assert_eq!(opsgenie.api_key, file("k"));
     assert_eq!(opsgenie.http.tls.ca, file("/etc/am/c.pem"));
-    assert!(
-        matches!(&opsgenie.http.auth, Auth::Header { credentials, .. } if *credentials == file("/etc/am/f"))
-    );
+    std::assert_matches!(&opsgenie.http.auth, Auth::Header { credentials, .. } if *credentials == file("/etc/am/f"));
     let Settings::Slack(slack) = &slack.config else { panic!("no slack") };
-    assert!(
-        matches!(&slack.http.auth, Auth::Header { credentials, .. } if *credentials == file("/etc/am/t"))
-    );
+    std::assert_matches!(&slack.http.auth, Auth::Header { credentials, .. } if *credentials == file("/etc/am/t"));
     let Settings::IncidentIo(incidentio) = &incidentio.config else { panic!("no incidentio") };
     assert_eq!(incidentio.url, file("u"));
-    assert!(
-        matches!(&incidentio.http.auth, Auth::Header { credentials, .. } if *credentials == file("f"))
-    );
+    std::assert_matches!(&incidentio.http.auth, Auth::Header { credentials, .. } if *credentials == file("f"));
     assert_eq!(config.templates, ["/etc/am/a/*.tmpl"]);
 }
 
@@ -232,7 +226,7 @@ fn files_of_secrets_are_relative_to_different_places() {
 fn a_bearer_token_becomes_an_authorization() {
     let config = receiver("webhook_configs: [{url: 'http://a', http_config: {bearer_token: x}}]");
     let Settings::Webhook(webhook) = settings(&config) else { panic!("no webhook") };
-    assert!(matches!(&webhook.http.auth, Auth::Header { scheme, .. } if scheme == "Bearer"));
+    std::assert_matches!(&webhook.http.auth, Auth::Header { scheme, .. } if scheme == "Bearer");
     assert!(
         config
             .original

@@ -15,7 +15,7 @@ fn the_guide_loads_as_it_stands() {
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     let root = config.routes.get(config.routes.root()).unwrap();
     assert_eq!(&*root.receiver, "default");
-    assert_eq!(root.repeat_interval, Duration::from_secs(12 * 3600));
+    assert_eq!(root.repeat_interval, Duration::from_hours(12));
     let keys: Vec<_> = config.routes.iter().map(|(_, route)| &*route.key).collect();
     assert_eq!(keys, ["{}/{severity=\"critical\"}", "{}/{severity=\"warning\"}", "{}"]);
     stable(&config);

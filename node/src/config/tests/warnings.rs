@@ -15,7 +15,7 @@ fn check(text: &str, expected: &[&str]) {
     assert_eq!(found.len(), expected.len(), "{text}\n{found:#?}");
     for (warning, part) in config.warnings.iter().zip(expected) {
         assert!(warning.headline().contains(part), "{text}\n{found:#?}");
-        assert!(matches!(warning, Warning::At(at) if at.place.is_some() && at.hint.is_some()));
+        std::assert_matches!(warning, Warning::At(at) if at.place.is_some() && at.hint.is_some());
     }
 }
 

@@ -163,7 +163,7 @@ impl ActiveConfig {
 
     /// The integrations of a receiver, followed by those of its fallback.
     pub(in crate::engine) fn integrations(&self, receiver: &str) -> &[ActiveIntegration] {
-        self.receivers.get(receiver).map(Vec::as_slice).unwrap_or_default()
+        self.receivers.get(receiver).map_or_default(Vec::as_slice)
     }
 
     /// What sets a new incident of the integration apart from those of other routes with the same

@@ -86,7 +86,7 @@ impl AttemptTask {
         // An incident may be opened again; a chat begins a new thread for each outage.
         let continues = content.reason != Reason::First || integration.notifier.keeps_incidents();
         let previous = view.ledger.sent.as_ref().filter(|_| continues);
-        let data = previous.map(|sent| sent.data.clone()).unwrap_or_default();
+        let data = previous.map_or_default(|sent| sent.data.clone());
 
         let added = match content.reason {
             Reason::First => BTreeSet::new(),

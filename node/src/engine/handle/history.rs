@@ -22,7 +22,7 @@ use crate::engine::tables::timeline::{
     AlertTimeline, TimelineCandidate, TimelineKey, TimelineTable, timeline_key,
 };
 
-const LATE_END_MAX: Duration = Duration::from_secs(5 * 60);
+const LATE_END_MAX: Duration = Duration::from_mins(5);
 
 impl Handle {
     /// The notification log.

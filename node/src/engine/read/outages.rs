@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn repeats_are_counted_back_from_the_last_notification() {
-        let daily = || Some(Duration::from_secs(24 * 3600));
+        let daily = || Some(Duration::from_hours(24));
 
         for (last, expected) in [(9, false), (15, true), (25, false), (39, true)] {
             assert_eq!(has_repeat(at(last), period(10, 20), daily), expected, "{last}");

@@ -199,7 +199,7 @@ impl<'a> QueryContext<'a> {
         let labels = |name: &str| {
             let known =
                 self.active.config.receivers.iter().find(|receiver| *receiver.name == *name);
-            known.map(|receiver| receiver.labels.clone()).unwrap_or_default()
+            known.map_or_default(|receiver| receiver.labels.clone())
         };
         let wanted = |route: &Route| {
             query.receiver.as_ref().is_none_or(|regex| regex.is_match(&route.receiver))
@@ -310,7 +310,7 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
             let Some(route) = RouteRef::new(groups.routes(), group.route) else { continue };
             let muted_by = muted_by.entry(group.route.0).or_insert_with(|| {
                 let closed = out_of_hours(&route, &context.active.config.intervals, context.now);
-                closed.map(|closed| closed.by).unwrap_or_default()
+                closed.map_or_default(|closed| closed.by)
             });
             views.push(view(group, route, muted_by.clone()));
         }

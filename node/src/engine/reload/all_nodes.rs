@@ -34,7 +34,7 @@ const FINDINGS_WITHIN: Duration = Duration::from_secs(8);
 /// How long requests are kept. Answers are kept twice as long, or a request would be open again.
 const REQUEST_KEEP: Duration = Duration::from_secs(60);
 /// How long a failure is kept without renewal.
-const FAILURE_KEEP: Duration = Duration::from_secs(24 * 3600);
+const FAILURE_KEEP: Duration = Duration::from_hours(24);
 
 const CHECK: &str = "check";
 const LOAD: &str = "load";

@@ -50,8 +50,8 @@ pub(crate) struct FileProblems {
 
 impl FileProblems {
     pub(super) fn note_load(&mut self, loaded: Result<&Config, &ReloadError>) {
-        self.config_mistakes = loaded.err().map(ReloadError::lines).unwrap_or_default();
-        self.unreadable = loaded.map(Config::unreadable_paths).unwrap_or_default();
+        self.config_mistakes = loaded.err().map_or_default(ReloadError::lines);
+        self.unreadable = loaded.map_or_default(Config::unreadable_paths);
     }
 
     fn has_load_problems(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::engine::tables::evictions::{Evictable, stamped_at};
 use crate::engine::tables::milestones::{Milestone, MilestoneTable};
 
 /// Sources resend their alerts within this time after a migration.
-const MIGRATION_WAIT: Duration = Duration::from_secs(2 * 60);
+const MIGRATION_WAIT: Duration = Duration::from_mins(2);
 /// A refusal's milestone lies this far ahead, so that a storm writes it only now and then.
 const REFUSAL_STEP: Duration = Duration::from_secs(5);
 

@@ -27,7 +27,7 @@ use super::nflog_body::LogBody;
 pub(in crate::engine) const TEST_GROUP: &str = "{test}:{}";
 
 /// How long a failure counts after its last attempt, if nothing is owed.
-const FAILURE_COUNTS_FOR: Duration = Duration::from_secs(3600);
+const FAILURE_COUNTS_FOR: Duration = Duration::from_hours(1);
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct AttemptTable {

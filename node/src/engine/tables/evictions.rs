@@ -16,7 +16,7 @@ use super::milestones::MilestoneTable;
 use crate::options::Options;
 
 /// A finished ledger still prevents duplicates for this long.
-const PAST_GROUPS_KEPT: Duration = Duration::from_secs(2 * 3600);
+const PAST_GROUPS_KEPT: Duration = Duration::from_hours(2);
 
 /// What has a cutoff.
 #[derive(Clone, Copy)]

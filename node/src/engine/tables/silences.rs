@@ -447,7 +447,7 @@ pub(in crate::engine) fn encode(silence: &Silence, expires_at: Timestamp) -> Mes
     });
     let body = SilenceBody {
         id: silence.id.as_ref().to_owned(),
-        matchers: matcher_sets.first().map(|set| set.matchers.clone()).unwrap_or_default(),
+        matchers: matcher_sets.first().map_or_default(|set| set.matchers.clone()),
         starts_at: Some(silence.starts_at.into()),
         ends_at: Some(silence.ends_at.into()),
         updated_at: Some(silence.updated_at.into()),

@@ -346,6 +346,6 @@ mod tests {
             name: "a".to_owned(),
             pattern: "(".to_owned(),
         };
-        assert!(matches!(silence(mesh), Err(Unusable::Matcher(_))));
+        std::assert_matches!(silence(mesh), Err(Unusable::Matcher(_)));
     }
 }

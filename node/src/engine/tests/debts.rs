@@ -51,10 +51,7 @@ async fn check_dropped(world: &World, node: &TestNode, cause: &str, text: &str) 
     assert_eq!(node.count(&format!("tocsin_notify_dropped_total{{cause=\"{cause}\"}}")), Some(1));
 
     let entries = history(node, Outcome::Dropped);
-    assert!(
-        matches!(&entries[..], [one] if one.contains(text) && one.contains("Down")),
-        "{entries:?}"
-    );
+    std::assert_matches!(&entries[..], [one] if one.contains(text) && one.contains("Down"));
     assert!(node.shared.dispatch.read(|groups| groups.is_empty()));
 }
 

@@ -205,7 +205,7 @@ async fn a_webhook_takes_events_one_by_one_or_together() {
     // What waits for more is sent at the end.
     node.stop().await;
     let last = heard().next_back().unwrap().body;
-    let kinds = last.as_array().map(|events| kinds(events)).unwrap_or_default();
+    let kinds = last.as_array().map_or_default(|events| kinds(events));
     assert_eq!(kinds, ["silenceCreated", "alertmanagerShutdownEvent"]);
 }
 

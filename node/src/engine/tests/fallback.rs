@@ -179,11 +179,11 @@ async fn a_rate_limit_starts_no_fallback_while_other_messages_get_through() {
     for minute in 0..4 {
         node.fire(&[&format!("Other{minute}/a")]).await;
         let lines = heard(&world, &node, 1).await;
-        assert!(matches!(&lines[..], [line] if line.contains("/a: firing Other")), "{lines:?}");
+        std::assert_matches!(&lines[..], [line] if line.contains("/a: firing Other"));
     }
 
     let lines = heard(&world, &node, 2).await;
-    assert!(matches!(&lines[..], [line] if line.ends_with("/backup: firing Down/a")), "{lines:?}");
+    std::assert_matches!(&lines[..], [line] if line.ends_with("/backup: firing Down/a"));
 }
 
 /// A mail server's side of one connection, which rejects the recipient `gone`.

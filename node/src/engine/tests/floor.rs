@@ -273,7 +273,7 @@ async fn retries_go_on_until_a_slower_twin_route_flushes() {
     world.sink.refuse_connections(false);
     run_until(&world, &[&node], 200).await;
     let seconds = Vec::from_iter(world.sink.take().iter().map(|heard| heard.second));
-    assert!(matches!(seconds[..], [70..80]), "{seconds:?}");
+    std::assert_matches!(seconds[..], [70..80]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -390,7 +390,7 @@ async fn an_integration_inherits_no_stale_ledger_of_its_position() {
         node.fire(&["Down"]).await;
         run_until(&world, &[&node], 300).await;
         let heard = world.heard();
-        assert!(matches!(&heard[..], [one] if one.contains("/new: firing Down")), "{heard:?}");
+        std::assert_matches!(&heard[..], [one] if one.contains("/new: firing Down"));
         node.stop().await;
     }
 }

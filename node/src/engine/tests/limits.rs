@@ -386,7 +386,7 @@ receivers:
     assert_eq!(post(&node, runaway(0..100, 0)).await, "");
     world.run(&[&node], hms(0, 1, 0)).await;
     let attempts = node.count(r#"alertmanager_notifications_total{integration="webhook"}"#);
-    assert!(matches!(attempts, Some(300..400)), "{attempts:?}");
+    std::assert_matches!(attempts, Some(300..400));
 
     let small = Vec::from_iter((0..20).map(|at| format!("Small/{at}")));
     node.fire(&Vec::from_iter(small.iter().map(String::as_str))).await;

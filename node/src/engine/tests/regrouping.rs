@@ -48,7 +48,7 @@ async fn a_reload_that_would_multiply_the_charge_is_refused_and_names_the_route(
     world.configure(&CONFIG.replace("MORE", REGROUPING));
 
     let error = node.handle.reload().await.unwrap_err();
-    assert!(matches!(error, ReloadError::Memory(_)));
+    std::assert_matches!(error, ReloadError::Memory(_));
     assert!(error.to_string().contains(r#"{}/{alertname="Storm"} to receiver hook"#), "{error}");
     assert_eq!(groups(&node), 1);
 }

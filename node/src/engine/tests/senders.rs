@@ -181,7 +181,7 @@ async fn an_imported_incident_stays_open_until_its_alerts_are_resent_or_the_wait
         }
         world.run_by_seconds(&[&node], 300).await;
         let heard = world.heard();
-        assert!(matches!(&heard[..], [one] if one.ends_with(expected)), "{heard:?}");
+        std::assert_matches!(&heard[..], [one] if one.ends_with(expected));
     }
 }
 

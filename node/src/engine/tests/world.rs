@@ -372,7 +372,7 @@ pub(super) fn input(text: &str, starts_at: Timestamp) -> AlertInput {
     AlertInput {
         labels: Labels::new(labels.into_iter().filter(|(_, value)| !value.is_empty())),
         starts_at: Some(starts_at),
-        ends_at: Some(time::add(epoch(), Duration::from_secs(7 * 86_400))),
+        ends_at: Some(time::add(epoch(), Duration::from_hours(7 * 24))),
         ..AlertInput::default()
     }
 }

@@ -204,7 +204,7 @@ impl Line {
         });
 
         let route_labels = active.route_labels(route, &covered.labels, &alerts);
-        let receiver_data = ledger.sent.as_ref().map(|sent| sent.data.clone()).unwrap_or_default();
+        let receiver_data = ledger.sent.as_ref().map_or_default(|sent| sent.data.clone());
         Some(Self {
             integration: integration.clone(),
             context: Context::new(key.into(), Arc::new(covered.labels.clone()), route_labels),

@@ -20,7 +20,7 @@ use crate::engine::tables::silence_body::SilenceListBody;
 use crate::engine::tables::silences;
 
 /// How long the list of a node is kept without renewal. By it, a node that starts knows what was removed meanwhile.
-const LIST_KEEP: Duration = Duration::from_secs(24 * 3600);
+const LIST_KEEP: Duration = Duration::from_hours(24);
 /// Before every other write: a node that makes a silence late does not undo what people have changed.
 const EARLIEST_HLC: u64 = 1;
 

@@ -29,7 +29,7 @@ use crate::engine::tables::body;
 use crate::engine::tables::heartbeat_body::HeartbeatBody;
 
 /// How long a source is kept that no node watches.
-const SOURCE_KEEP: Duration = Duration::from_secs(30 * 24 * 3600);
+const SOURCE_KEEP: Duration = Duration::from_hours(30 * 24);
 /// Further sources are watched only if their consumer is small.
 pub(crate) const SOURCES_MAX: usize = 10_000;
 const SOURCES_RESERVE: usize = SOURCES_MAX / 10;

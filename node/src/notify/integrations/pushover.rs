@@ -62,7 +62,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         sound: block.text("sound", ""),
         priority: block.text("priority", PRIORITY),
         retry: duration(block, "retry", Duration::from_secs(60)),
-        expire: duration(block, "expire", Duration::from_secs(3600)),
+        expire: duration(block, "expire", Duration::from_hours(1)),
         ttl: duration(block, "ttl", Duration::ZERO),
         html: block.bool("html", false),
         monospace: block.bool("monospace", false),

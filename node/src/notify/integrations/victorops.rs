@@ -74,9 +74,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         monitoring_tool: default(block, "monitoring_tool"),
         custom_fields: block.map("custom_fields"),
     };
-    for (name, field) in
-        block.field("custom_fields").map(|field| field.entries()).unwrap_or_default()
-    {
+    for (name, field) in block.field("custom_fields").map_or_default(|field| field.entries()) {
         if RESERVED.contains(&name) {
             field.mistake(format!(
                 "custom field {name:?} conflicts with a built-in field; rename it"

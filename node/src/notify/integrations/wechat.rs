@@ -82,7 +82,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
 }
 
 const MESSAGE_MAX: TextLimit = TextLimit::bytes(2048);
-const TOKEN_LIFE: Duration = Duration::from_secs(7200);
+const TOKEN_LIFE: Duration = Duration::from_hours(2);
 /// Error codes of the service: the token has expired, the token is not valid.
 const TOKEN_INVALID: [i64; 2] = [42001, 40014];
 /// Members of a successful answer that list recipients who did not get the message.

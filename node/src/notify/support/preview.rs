@@ -70,7 +70,7 @@ impl Previewer<'_> {
 
     fn text_of(&self, name: &str) -> String {
         let field = self.fields.iter().find(|field| field.name == name);
-        field.map(|field| field.text.clone()).unwrap_or_default()
+        field.map_or_default(|field| field.text.clone())
     }
 
     /// Short texts by names that the user chooses.

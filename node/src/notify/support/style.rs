@@ -102,7 +102,7 @@ impl Call<'_> {
         }
 
         let (_, part) = self.wording.unset.iter().find(|(key, _)| *key == field)?;
-        let name = template.strip_prefix("{{ template \"")?.strip_suffix("\" . }}")?;
+        let name = template.strip_circumfix("{{ template \"", "\" . }}")?;
         self.parts.templates.is_built_in(name).then_some(*part)
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// For services that name no time.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 /// One wrong answer must not stop notifications for days.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const WAIT_MAX: Duration = Duration::from_hours(1);
 /// Labels may choose the destination. Beyond this number each group waits by itself.
 const DESTINATIONS_MAX: usize = 4096;
 

@@ -64,7 +64,7 @@ fn catch_ups(scenario: &Scenario) -> Vec<Ms> {
 #[track_caller]
 fn pages(scenario: &Scenario, within: Range<Ms>) {
     let sent = catch_ups(scenario);
-    assert!(matches!(sent[..], [at] if within.contains(&at)), "{sent:?}");
+    std::assert_matches!(sent[..], [at] if within.contains(&at));
 
     objects(scenario, Breach::LostCatchUp, |trace| {
         trace.requests.retain(|request| !request.alerts().any(|alert| alert == 0));

@@ -123,7 +123,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             timeline: ShownTimeline::new(engine.timelines_of(fingerprint), request.now),
             attempts,
             preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
-            rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),
+            rules: inhibitor.map_or_default(|source| rules(app, source, &set)),
             silence: format!("silences/new?alert={fingerprint}"),
             // The default finds active alerts alone.
             amtool: format!(

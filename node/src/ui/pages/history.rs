@@ -113,7 +113,7 @@ pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<
 
     let names = ["view", "filter", "receiver", "result", "period", "from", "to", "zone", "fold"];
     let turned = |page: usize| address(request, &names, ("page", &page.to_string()));
-    page.previous = page.page.checked_sub(1).map(turned).unwrap_or_default();
+    page.previous = page.page.checked_sub(1).map_or_default(turned);
     page.next = if has_next { turned(page.page + 1) } else { String::new() };
     page_with(request, status, &page)
 }

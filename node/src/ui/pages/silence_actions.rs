@@ -162,7 +162,7 @@ async fn change(
         return Ok(if was_over { "over" } else { "expired" });
     }
 
-    let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_secs(3600));
+    let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_hours(1));
     let count = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
     Ok(if count == 0 { "over" } else { "extended" })
 }

@@ -35,7 +35,7 @@ const AFFECTED_MAX: usize = 50;
 /// Largest form, in bytes.
 pub(super) const FORM_MAX_BYTES: usize = 1 << 20;
 /// A silence that ends within this time is marked.
-const SOON: Duration = Duration::from_secs(3600);
+const SOON: Duration = Duration::from_hours(1);
 /// How long a form waits for a node that has just started or been stalled.
 const CATCH_UP_MAX: Duration = Duration::from_secs(7);
 pub(super) const STATES: [State; 3] = [State::Active, State::Pending, State::Expired];
@@ -167,7 +167,7 @@ fn shown_part(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> S
     let passed = time::since(now, silence.starts_at).as_secs();
     let left = time::since(silence.ends_at, now);
     let sets = silence.matcher_sets.iter().map(|set| set.iter().map(ToString::to_string).collect());
-    let filter = silence.matcher_sets.first().map(ToString::to_string).unwrap_or_default();
+    let filter = silence.matcher_sets.first().map_or_default(ToString::to_string);
     let pairs = [
         ("silenced", "true"),
         ("inhibited", "true"),

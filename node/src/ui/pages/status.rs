@@ -194,7 +194,7 @@ fn numbers_of(
         ("Silences", format!("{active} active, {pending} pending, {expired} expired")),
         ("Notification log entries", numbers.log_entries.to_string()),
         ("Receivers", format!("{} with {} integrations", numbers.receivers, numbers.integrations)),
-        ("Memory", resident().map(bytes).unwrap_or_default()),
+        ("Memory", resident().map_or_default(bytes)),
         ("Pending writes", facts.messages_queued.to_string()),
         ("Pending claims", facts.claims_in_flight.to_string()),
     ]

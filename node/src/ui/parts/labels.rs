@@ -253,7 +253,7 @@ pub(crate) fn row(
         name,
         severity_class: severity_class(severity_rank(&severity)),
         severity,
-        summary: summary.map(|note| note.value.clone()).unwrap_or_default(),
+        summary: summary.map_or_default(|note| note.value.clone()),
         chips,
         place: place::chips(&relevance),
         telling: BTreeSet::new(),
@@ -277,10 +277,7 @@ fn links(notes: &[Note], source: &str) -> Vec<AlertLink> {
         let name = name.strip_suffix("_url").or(name.strip_suffix("URL")).unwrap_or(name);
         let name = name.replace('_', " ");
         let mut letters = name.chars();
-        letters
-            .next()
-            .map(|first| first.to_uppercase().chain(letters).collect())
-            .unwrap_or_default()
+        letters.next().map_or_default(|first| first.to_uppercase().chain(letters).collect())
     };
     let notes =
         notes.iter().map(|note| AlertLink { text: word(&note.name), to: note.value.clone() });

@@ -19,7 +19,7 @@ use crate::message::{ENVIRONMENTS, is_descriptive};
 const ROWS_MAX: usize = 50;
 /// This many outages of one name share a row, unless their starts are further apart than the gap.
 const FOLDED_MIN: usize = 4;
-const FOLDED_GAP: Duration = Duration::from_secs(15 * 60);
+const FOLDED_GAP: Duration = Duration::from_mins(15);
 /// Bars in one lane; closer outages share a bar.
 const BARS_MAX: u32 = 200;
 /// Alert names in the line of the background outages.

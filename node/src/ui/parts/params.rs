@@ -256,7 +256,7 @@ impl AlertsParams {
 
     /// The first invalid filter with its reason; empty without any.
     pub(crate) fn mistake(&self) -> String {
-        self.mistakes.first().map(|(text, why)| format!("{text}: {why}")).unwrap_or_default()
+        self.mistakes.first().map_or_default(|(text, why)| format!("{text}: {why}"))
     }
 
     /// Shows alerts whatever suppresses them.

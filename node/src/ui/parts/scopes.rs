@@ -87,7 +87,7 @@ fn subjects_in_words(silences: &[Matchers]) -> Option<String> {
 pub(crate) fn pods_in_words(silences: &[Matchers]) -> String {
     let values = |name| values_in_words(silences, name);
     let namespaces = values("namespace").or_else(|| values("kubernetes_namespace"));
-    let words = namespaces.map(|namespaces| format!(" in {namespaces}")).unwrap_or_default();
+    let words = namespaces.map_or_default(|namespaces| format!(" in {namespaces}"));
 
     words + &in_parentheses(silences, &[&["container"][..], &ENVIRONMENTS].concat())
 }

@@ -25,7 +25,7 @@ use crate::engine::{AlertQuery, AlertView, GroupQuery, GroupView};
 use crate::message::severity_rank;
 
 /// Alerts that have fired for longer are old.
-const OLD_AFTER: Duration = Duration::from_secs(24 * 3600);
+const OLD_AFTER: Duration = Duration::from_hours(24);
 /// Names of labels that are counted, and values of each.
 const COUNTED_MAX: usize = 500;
 /// Of more alerts than these, labels are counted in an even sample.
@@ -460,7 +460,7 @@ fn why_muted(app: &App, group: &GroupView) -> String {
         return String::new();
     }
     let closed = out_of_hours(&group.route, &app.engine.config().intervals, app.engine.now());
-    closed.map(|closed| closed.to_string()).unwrap_or_default()
+    closed.map_or_default(|closed| closed.to_string())
 }
 
 /// Alerts of which nobody is notified now, because time intervals mute every group that has them.

@@ -16,7 +16,7 @@ use crate::amtool::context::Context;
 use crate::amtool::failure::{Failure, reason};
 
 const FILE_MAX_BYTES: u64 = 1 << 30;
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// The format of `config routes export-alerts`.
 #[derive(Deserialize, Serialize)]

@@ -143,7 +143,7 @@ fn receiver(view: &RouteView) -> String {
 }
 
 fn setting(SettingChange { section, name, change, keys }: &SettingChange) -> String {
-    let name = name.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
+    let name = name.as_ref().map_or_default(|name| format!(" {name}"));
 
     match list(keys.iter().cloned()) {
         keys if keys.is_empty() => format!("  {section}:{name} {change}"),

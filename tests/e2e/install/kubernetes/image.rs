@@ -69,8 +69,7 @@ fn inside(pod: &Node, program: &str) -> Command {
 
 fn entry_point() -> &'static str {
     let file = include_str!("../../../../packaging/container/Dockerfile");
-    let found =
-        file.lines().find_map(|line| line.strip_prefix("ENTRYPOINT [\"")?.strip_suffix("\"]"));
+    let found = file.lines().find_map(|line| line.strip_circumfix("ENTRYPOINT [\"", "\"]"));
     found.expect("the image has one")
 }
 
@@ -168,7 +167,7 @@ fn flags_of_the_manuals_resources_are_taken() {
         }
         let flag = |line: &str| {
             let item = line.trim().strip_prefix("- ")?;
-            let added = || item.strip_prefix("{name: ")?.strip_suffix('}')?.split_once(", value: ");
+            let added = || item.strip_circumfix("{name: ", '}')?.split_once(", value: ");
             let added =
                 added().map(|(name, value)| format!("--{name}={}", value.trim_matches('\'')));
             added.or_else(|| item.starts_with("--").then(|| item.to_owned()))

@@ -63,7 +63,7 @@ impl Teams {
     /// The owner of an alert; empty without one.
     fn owner(&self, alert: &str) -> String {
         let found = self.bob.get(&format!("{ACKS}?fingerprint={alert}")).json();
-        found[0].get("createdBy").map(text).unwrap_or_default()
+        found[0].get("createdBy").map_or_default(text)
     }
 }
 

@@ -277,6 +277,6 @@ fn no_periodic_sync_is_put_off_by_a_late_timer() {
         }
 
         let longest = crate::Options::default().pushpull_interval + Duration::from_secs(1);
-        assert!(times.windows(2).all(|pair| pair[1] - pair[0] < longest), "{times:?}");
+        assert!(times.array_windows().all(|[one, next]| *next - *one < longest), "{times:?}");
     });
 }

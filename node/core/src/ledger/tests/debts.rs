@@ -108,7 +108,7 @@ fn a_dropped_alert_is_still_resolved_if_an_attempt_has_no_outcome() {
 
 #[test]
 fn a_resolution_is_owed_for_the_retention_not_counting_mutes() {
-    let policy = Policy { retention: Duration::from_secs(3600), ..chat() };
+    let policy = Policy { retention: Duration::from_hours(1), ..chat() };
     let dropped_at = |muted_until: usize| {
         let mut ledger = after(Delivery::Arrives);
         (1..100).find(|look| {

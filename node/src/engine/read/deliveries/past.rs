@@ -180,7 +180,7 @@ impl DeliveryReader<'_> {
         Target {
             group_key: group_key.into(),
             receiver: receiver.into(),
-            integration: to.map(Recipient::to_string).unwrap_or_default(),
+            integration: to.map_or_default(Recipient::to_string),
             fallback: to.and_then(|to| to.fallback.clone()).map(named),
             ..Target::default()
         }

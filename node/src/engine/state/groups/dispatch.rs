@@ -207,7 +207,7 @@ impl Dispatch {
     /// The members of a group; none if it is gone.
     pub(in crate::engine) fn members(&self, group: GroupId) -> Vec<Fingerprint> {
         let inner = self.inner.lock();
-        inner.groups.get(group).map(|group| group.members().collect()).unwrap_or_default()
+        inner.groups.get(group).map_or_default(|group| group.members().collect())
     }
 
     /// The members of the groups with this key and receiver.

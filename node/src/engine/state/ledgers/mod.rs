@@ -48,7 +48,7 @@ impl LedgerView {
         let own = &integration.addressee;
         let mut others = tables.ledgers.of_group(group_key);
         let stored = others.extract_if(.., |one| one.addressee == *own).next();
-        let mut ledger = stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
+        let mut ledger = stored.as_ref().map_or_default(StoredLedger::decode);
 
         let own_attempt = pending_moment(&ledger);
         let (inherited, has_moved) = inherited(&others, own, active, group_key);
@@ -100,7 +100,7 @@ impl LedgerView {
     fn without_foreign_attempt(&self) -> Option<Ledger> {
         self.foreign_attempt.filter(|moment| pending_moment(&self.ledger) == Some(*moment))?;
 
-        let mut own = self.stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
+        let mut own = self.stored.as_ref().map_or_default(StoredLedger::decode);
         own.merge(Ledger { attempt: None, ..self.ledger.clone() });
         Some(own)
     }

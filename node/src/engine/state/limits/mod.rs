@@ -18,7 +18,7 @@ use crate::engine::state::Shared;
 pub use eviction::HistoryLimit;
 
 /// Memory counts as full this long after a refusal: the room that is left fits only smaller alerts.
-const FULL_AFTER_REFUSAL: Duration = Duration::from_secs(5 * 60);
+const FULL_AFTER_REFUSAL: Duration = Duration::from_mins(5);
 
 /// A limit with a reserve for small consumers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

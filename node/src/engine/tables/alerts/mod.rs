@@ -45,7 +45,7 @@ use slots::AlertSlots;
 pub(in crate::engine) use slots::Placement;
 
 /// The least time for which a resolved alert is remembered, so that no older copy of it fires again.
-const TOMBSTONE_MIN: Duration = Duration::from_secs(90 * 60);
+const TOMBSTONE_MIN: Duration = Duration::from_mins(90);
 
 /// Alerts of a list that are read under one lock.
 const READ_TOGETHER: usize = 256;

@@ -110,7 +110,7 @@ impl<'a> AddressReader<'a> {
         let literal = self.skip_blank().0.strip_prefix('[').and_then(|rest| rest.find(']'));
         let domain = self.cut(literal.map_or_else(|| atom_bytes(self.0), |bytes| bytes + 2));
         self.skip_blank();
-        let is_domain = match domain.strip_prefix('[').and_then(|text| text.strip_suffix(']')) {
+        let is_domain = match domain.strip_circumfix('[', ']') {
             Some(ip) => ip.strip_prefix("IPv6:").unwrap_or(ip).parse::<IpAddr>().is_ok(),
             None => is_dot_atom(domain),
         };

@@ -316,7 +316,7 @@ mod tests {
         assert_eq!(received.await.unwrap(), ["EHLO me", "HELO me"]);
         let (wire, _lines) = server(&["220 x\r\n", "502 what?\r\n", "503 no\r\n"]);
         let error = Dialogue::open(wire, "me").await.err().unwrap();
-        assert!(matches!(error, DialogueError::Refused(_)));
+        std::assert_matches!(error, DialogueError::Refused(_));
         assert_eq!(error.to_string(), "503 no");
     }
 

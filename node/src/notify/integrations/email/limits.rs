@@ -133,10 +133,10 @@ mod tests {
         let open = limit.acquire(Instant::now(), &Context::default()).await.unwrap();
         assert!(limit.lower(limit.acquire(Instant::now(), &Context::default()).await.unwrap()));
         assert_eq!([free("a"), free("b")], [0, CONNECTIONS_MAX]);
-        assert!(matches!(
+        std::assert_matches!(
             limit.acquire(Instant::now(), &Context::default()).await,
             Err(SendError::Waiting(_))
-        ));
+        );
 
         assert!(!limit.lower(open));
         assert_eq!(free("a"), 1);

@@ -202,7 +202,7 @@ fn tls(block: &mut Block<'_>, smtp: &Smtp) -> TlsConfig {
 /// Reads the headers by canonical name; `subject` is a short form of one.
 fn headers(block: &mut Block<'_>) -> Vec<(String, String)> {
     let mut headers: Vec<(String, String)> = Vec::new();
-    for (name, field) in block.field("headers").map(|field| field.entries()).unwrap_or_default() {
+    for (name, field) in block.field("headers").map_or_default(|field| field.entries()) {
         let name = canonical_header(name);
         let Some(value) = field.text() else { continue };
         if headers.iter().any(|(known, _)| *known == name) {

@@ -16,7 +16,7 @@ use crate::notify::{Context, report};
 /// Waits double from the first to the longest.
 const WAIT_FIRST: Duration = Duration::from_secs(2);
 const WAIT_MAX: Duration = Duration::from_secs(120);
-const GIVE_UP_AFTER: Duration = Duration::from_secs(2 * 3600);
+const GIVE_UP_AFTER: Duration = Duration::from_hours(2);
 const SLOT_BYTES: usize = 64 << 10;
 
 /// Room for waiting mails, of which each takes at least one slot. One that finds none is given up.

@@ -30,7 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// that is a whole flush, which must survive a connection that hangs.
 const STEP_TIMEOUT: Duration = Duration::from_secs(100);
 /// For the reply to the mail's text, which servers scan first.
-const DATA_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const DATA_TIMEOUT: Duration = Duration::from_mins(10);
 const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 const NEEDS_SMTPUTF8: &str = "the address is not ASCII, and the server does not offer SMTPUTF8";

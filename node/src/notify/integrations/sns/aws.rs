@@ -541,7 +541,7 @@ fn section(text: &str, name: &str) -> Profile {
     let mut found = Profile::new();
     for line in text.lines() {
         let line = line.trim();
-        if let Some(title) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        if let Some(title) = line.strip_circumfix('[', ']') {
             let title = title.trim();
             inside = title.strip_prefix("profile ").map_or(title, str::trim) == name;
         } else if inside

@@ -43,7 +43,7 @@ pub(super) fn amtool(form: &SilenceForm, replaced: &[&str]) -> String {
 }
 
 pub(super) fn curl(app: &App, form: &SilenceForm, id: Option<&str>) -> String {
-    let at = |at: Option<Timestamp>| at.map(time::rfc3339_seconds).unwrap_or_default();
+    let at = |at: Option<Timestamp>| at.map_or_default(time::rfc3339_seconds);
     let matchers: Vec<_> = form.filled().map(raw).map(|raw| {
         serde_json::json!({"name": &*raw.name, "value": &*raw.value, "isRegex": raw.op.is_regex(), "isEqual": raw.op.is_equal()})
     }).collect();

@@ -409,5 +409,5 @@ pub(super) fn compile(row: &MatcherRow) -> Option<Matcher> {
 
 /// An invalid text has no matchers, which no silence may have.
 pub(super) fn further(app: &App, text: &str) -> Matchers {
-    parse_matchers(text, app.engine.matcher_mode()).map(|parsed| parsed.value).unwrap_or_default()
+    parse_matchers(text, app.engine.matcher_mode()).map_or_default(|parsed| parsed.value)
 }

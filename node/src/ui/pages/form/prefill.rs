@@ -18,7 +18,7 @@ use crate::ui::parts::scopes::{SILENCES_MAX, Scope, as_typed_host};
 use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{ANNOTATION, Submission, is_part};
 
-const LENGTH: Duration = Duration::from_secs(2 * 3600);
+const LENGTH: Duration = Duration::from_hours(2);
 
 /// `known` is the silence to edit or to recreate.
 pub(super) fn form(

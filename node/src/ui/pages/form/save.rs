@@ -136,7 +136,7 @@ pub(super) async fn store(
     };
     let inputs = with_ids(&silences, edited).into_iter().map(part).collect();
 
-    let old = edited.map(Submission::ids).unwrap_or_default();
+    let old = edited.map_or_default(Submission::ids);
     app.engine.replace_silences_as(actor, &old, inputs).await
 }
 

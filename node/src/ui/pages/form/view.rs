@@ -71,7 +71,7 @@ pub(super) async fn show(
     }
 
     let edited = super::edited(app, request, id);
-    let old = edited.as_ref().map(Submission::ids).unwrap_or_default();
+    let old = edited.as_ref().map_or_default(Submission::ids);
     let is_running = |edited: &Submission| edited.first().state(request.now) != State::Expired;
     let replaced = if edited.as_ref().is_some_and(is_running) { &old[..] } else { &[] };
 
