@@ -199,20 +199,20 @@ impl Client {
         self.parse(path, &body)
     }
 
-    /// As [`Self::read`]; `None` if the response is longer than `max_bytes`.
+    /// As [`Self::get`]; `None` if the response is longer than `max_bytes`.
     /// # Errors
-    /// As [`Self::read`].
-    pub(super) async fn read_within<T: DeserializeOwned>(
+    /// As [`Self::get`].
+    pub(super) async fn get_within(
         &self,
         path: &str,
         query: &[(&str, &str)],
         max_bytes: usize,
-    ) -> Result<Option<T>, Failure> {
+    ) -> Result<Option<Vec<u8>>, Failure> {
         let mut url = self.url(path)?;
         add_query(&mut url, query);
 
         let answer = self.exchange_within(&Method::GET, &url, None, max_bytes).await?;
-        answer.map(|answer| self.parse(path, &good(&Method::GET, &url, answer)?)).transpose()
+        answer.map(|answer| good(&Method::GET, &url, answer)).transpose()
     }
 
     /// A value out of the body of an answer.

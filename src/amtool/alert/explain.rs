@@ -34,6 +34,8 @@ use crate::amtool::fields::{shown, with_alert_name};
 
 /// Alerts that are compared with all other alerts, to find rules that nearly inhibit them.
 const NEAR_MISSES_MAX: usize = 20;
+/// About 8,000 alerts. Explaining more would not fit beside a node in a small container.
+const ALERTS_MAX_BYTES: usize = 4 << 20;
 
 /// Runs it.
 pub(in crate::amtool) async fn run(
@@ -43,7 +45,13 @@ pub(in crate::amtool) async fn run(
     let client = context.client().await?;
     let matchers = with_alert_name(flags.matchers.clone(), context);
     let config = routes::load(None, context).await?;
-    let mut alerts: Vec<Alert> = client.read("/alerts", &States::ALL.query(&matchers)).await?;
+    let body =
+        client.get_within("/alerts", &States::ALL.query(&matchers), ALERTS_MAX_BYTES).await?;
+    let body = body.ok_or_else(|| {
+        Failure::why("thousands of alerts match; add a matcher, such as one for the instance")
+    })?;
+
+    let mut alerts: Vec<Alert> = client.parse("/alerts", &body)?;
     alerts.sort_by_key(|alert| alert.starts_at.at());
     let timelines = Timelines::find(&client, &matchers).await?;
     let label_advice = measured_label::advice(&timelines.episodes());

@@ -181,3 +181,22 @@ receivers: [{name: hook}]
         get(node, "/api/v2/status").contains("continue: true").then_some(())
     });
 }
+
+#[test]
+fn explain_names_the_inhibiting_alert_in_a_storm() {
+    let config = "
+route: {receiver: nobody, group_wait: 1h}
+receivers: [name: nobody]
+inhibit_rules: [{source_matchers: [alertname=Down], target_matchers: [alertname=Slow]}]";
+    let node = super::ui::start_with(config, &[], "/-/ready");
+
+    let annotations = json!({"description": "x".repeat(1_000)});
+    let down = |host: usize| json!({"labels": {"alertname": "Down", "host": host.to_string()}, "annotations": annotations});
+    let slow = json!({"labels": {"alertname": "Slow"}});
+    let alerts = serde_json::Value::from_iter((0..4_000).map(down).chain([slow]));
+    assert_eq!(node.post("/api/v2/alerts", &alerts).status, 200);
+
+    let (_, explained) = node.amtool("alert explain Slow");
+    assert!(explained.contains(r#"inhibited by alert alertname="Down" host="#), "{explained}");
+    assert_eq!(node.amtool("alert explain Down").0, Some(1), "the whole storm is not explained");
+}

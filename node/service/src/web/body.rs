@@ -235,6 +235,7 @@ pub(super) async fn read_within(
             // A body of unknown length counts as small for as long as it is.
             let is_small = have + chunk.len() <= SMALL_MAX_BYTES;
             counted_bytes = length.unwrap_or(if is_small { SMALL_MAX_BYTES } else { max_bytes });
+            drop(permit.take());
             permit = budget.reserve(counted_bytes).await;
             if permit.is_none() {
                 discard(body).await;

@@ -46,12 +46,13 @@ impl BodyBudget {
     }
 
     pub(super) async fn reserve(&self, length: usize) -> Option<OwnedSemaphorePermit> {
-        let queue = match length {
-            ..=SMALL_MAX_BYTES => &self.small,
-            _ if length <= MEDIUM_MAX_BYTES => &self.medium,
-            _ => &self.large,
+        // Small bodies are processed at once and one at a time, so their copies do not add up.
+        let (queue, copies) = match length {
+            ..=SMALL_MAX_BYTES => (&self.small, 1),
+            _ if length <= MEDIUM_MAX_BYTES => (&self.medium, COPIES),
+            _ => (&self.large, COPIES),
         };
-        let needed = kib(length.saturating_mul(COPIES)).min(self.half_kib);
+        let needed = kib(length.saturating_mul(copies)).min(self.half_kib);
 
         let permit = Arc::clone(queue).acquire_many_owned(needed);
         tokio::time::timeout(QUEUE_TIMEOUT, permit).await.ok()?.ok()
@@ -87,6 +88,6 @@ mod tests {
         while let Some(permit) = budget.reserve(SMALL_MAX_BYTES).await {
             small.push(permit);
         }
-        assert_eq!(small.len(), 4);
+        assert_eq!(small.len(), 16);
     }
 }

@@ -18,7 +18,7 @@ mod share;
 mod slots;
 mod tally;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,8 +70,6 @@ pub(super) struct Deliveries {
     timers: BTreeSet<(Instant, DeliveryId)>,
     slots: BTreeMap<u64, RequestSlots>,
     memory: AttemptShare,
-    /// The integrations that have found even the reserve full, in the order of their turns.
-    awaiting_memory: VecDeque<u64>,
     gates: Gates<DeliveryId>,
     tasks: JoinSet<Finished>,
     last_number: u64,
@@ -120,7 +118,6 @@ impl Deliveries {
             timers: BTreeSet::new(),
             slots: BTreeMap::new(),
             memory: AttemptShare::new(memory),
-            awaiting_memory: VecDeque::new(),
             gates: Gates::default(),
             tasks: JoinSet::new(),
             last_number: 0,
@@ -345,7 +342,7 @@ impl Deliveries {
     pub(super) fn conclude(&mut self, task: Finished) {
         match task {
             Finished::Attempt { id, slots_key, slot, message_bytes, report } => {
-                self.release_memory(message_bytes);
+                self.memory.remove(message_bytes);
                 self.conclude_attempt(id, slots_key, &slot, report);
             }
             Finished::Evaluation { id, flush, group } => {
@@ -409,18 +406,6 @@ impl Deliveries {
             }
         }
         self.fill_slots(slots_key, if is_answered { STARTS_PER_RESPONSE } else { 0 });
-    }
-
-    /// Gives the memory of an attempt to the integrations that have waited longest.
-    fn release_memory(&mut self, message_bytes: usize) {
-        self.memory.remove(message_bytes);
-
-        while self.memory.room(false) != Room::Nothing
-            && let Some(key) = self.awaiting_memory.pop_front()
-        {
-            self.slots.entry(key).and_modify(|slots| slots.awaits_memory = false);
-            self.fill_slots(key, 0);
-        }
     }
 
     fn conclude_delivery(&mut self, id: DeliveryId, report: AttemptReport) {
@@ -566,11 +551,6 @@ impl Deliveries {
                 let report = attempt.run().await;
                 Finished::Attempt { id, slots_key: key, slot, message_bytes, report }
             });
-        }
-
-        let lacks_memory = self.memory.room(false) == Room::Nothing && !slots.queue.is_empty();
-        if lacks_memory && !std::mem::replace(&mut slots.awaits_memory, true) {
-            self.awaiting_memory.push_back(key);
         }
 
         let silent_since = slots.silent_since.unwrap_or_else(Instant::now);

@@ -14,8 +14,9 @@ pub(super) enum Room {
     Any,
     /// Only the first attempt of each route.
     Reserve,
-    /// None before an attempt has ended.
-    Nothing,
+    /// Only one attempt of each integration. That one always starts, so that a healthy team or a
+    /// fallback never waits for another service.
+    One,
 }
 
 pub(super) struct AttemptShare {
@@ -37,7 +38,7 @@ impl AttemptShare {
         } else if self.used < self.common + self.reserve {
             Room::Reserve
         } else {
-            Room::Nothing
+            Room::One
         }
     }
 
@@ -66,6 +67,6 @@ mod tests {
         assert_eq!(fill(Room::Any, false), 342);
         assert_eq!(fill(Room::Any, true), 170);
         assert_eq!(fill(Room::Reserve, false), 171);
-        assert_eq!(share.room(true), Room::Nothing);
+        assert_eq!(share.room(true), Room::One);
     }
 }

@@ -45,8 +45,6 @@ pub(super) struct RequestSlots {
     /// request, until their own request ends.
     pub(super) held_up: BTreeSet<DeliveryId>,
     pub(super) response_times: Arc<ResponseTimes>,
-    /// Whether the integration is among those that wait for memory.
-    pub(super) awaits_memory: bool,
     running: usize,
     /// Only routes with attempts under way.
     running_by_route: BTreeMap<RouteIndex, Vec<Arc<Slot>>>,
@@ -70,7 +68,8 @@ impl RequestSlots {
     /// Takes the next delivery that may start. If all slots are taken, a route gets an extra slot
     /// while it has no attempt under way, or only overdue ones, unless the service forbids that.
     pub(super) fn pop_next(&mut self, room: Room) -> Option<(Place, DeliveryId)> {
-        if room == Room::Nothing || self.service_max.is_some_and(|max| self.running >= max) {
+        let lacks_memory = room == Room::One && !self.is_idle();
+        if lacks_memory || self.service_max.is_some_and(|max| self.running >= max) {
             return None;
         }
 
@@ -118,7 +117,7 @@ mod tests {
             (None, Room::Any, REQUESTS_WITH_OVERDUE_MAX),
             (Some(3), Room::Any, 3),
             (None, Room::Reserve, 1),
-            (None, Room::Nothing, 0),
+            (None, Room::One, 1),
         ] {
             let mut slots = RequestSlots { service_max, ..RequestSlots::default() };
             for number in 0..1_000 {

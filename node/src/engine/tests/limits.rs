@@ -393,3 +393,30 @@ receivers:
     world.run(&[&node], hms(0, 0, 30)).await;
     assert_eq!(world.heard().iter().filter(|line| line.starts_with("90 /a")).count(), 20);
 }
+
+#[tokio::test(start_paused = true)]
+async fn hanging_services_that_fill_the_reserve_too_delay_no_other_team() {
+    let hanging = Vec::from_iter((0..400).map(|at| format!("url: 'http://{HANGING}/{at}'")));
+    let config = format!(
+        "
+route:
+  receiver: hanging
+  routes: [{{matchers: [alertname=Small], receiver: hook}}]
+receivers:
+  - {{name: hanging, webhook_configs: [{}]}}
+  - {{name: hook, webhook_configs: [url: URL/a]}}
+",
+        hanging.join(", ")
+    );
+    let world = World::new().await;
+    world.configure(&config);
+    let options = Options { memory: "102MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+    assert_eq!(post(&node, runaway(0..40, 0)).await, "");
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.fire(&["Small/a"]).await;
+    world.run(&[&node], hms(0, 0, 30)).await;
+
+    assert_eq!(world.heard(), ["90 /a: firing Small/a"]);
+}

@@ -96,3 +96,25 @@ async fn after_a_start_with_such_a_file_groups_wait_until_there_is_room() {
     assert_eq!(paged.count(), STORM / 2);
     assert!(!node.shared.limit(LimitKind::Memory).advice().contains("wait for room"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_many_small_consumers_waits_too() {
+    let world = World::new().await;
+    let config = |group_by| {
+        format!(
+            "route: {{receiver: hook, group_by: [{group_by}], group_wait: 1h}}\n\
+             receivers: [{{name: hook, webhook_configs: [url: URL/a]}}]"
+        )
+    };
+    world.configure(&config(""));
+
+    let large = world.node_on_disk("one").await;
+    let alerts = (0..).zip(storm()).map(|(at, one)| input(&format!("R{}{one}", at % 200), epoch()));
+    large.handle.post_alerts(ApiVersion::V2, alerts.collect()).await;
+    large.stop().await;
+
+    world.configure(&config("'...'"));
+    let node = world.node_on_disk_with("one", options(&world)).await;
+    world.until(&[&node], |node| groups(node) > 0).await;
+    assert!((STORM / 2..STORM * 9 / 10).contains(&groups(&node)), "{}", groups(&node));
+}

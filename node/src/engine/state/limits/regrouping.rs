@@ -29,8 +29,8 @@ struct Charge {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the stored alerts would need {} MiB of memory instead of {} MiB, and --memory.limit allows \
-     them {} MiB; most of that is for the route {route} to receiver {receiver}. Group that route by \
-     fewer labels, raise the limit, or reload when fewer alerts fire",
+     them {} MiB; most of that is for the route {route} to receiver {receiver}. Remove that route, \
+     group it by fewer labels, raise the limit, or reload when fewer alerts fire",
     .new_bytes >> 20, .old_bytes >> 20, .max_bytes >> 20
 )]
 pub struct Overcharge {
@@ -72,16 +72,36 @@ impl WaitingGroups {
 }
 
 impl Charge {
-    /// By the key and receiver of each route, which mean the same in another configuration.
+    /// By the receiver and key of each route.
     fn by_route<'a>(&self, active: &'a ActiveConfig) -> HashMap<(&'a str, &'a str), usize> {
         let mut sums = HashMap::new();
         for ((index, _), bytes) in &self.parts {
             if let Some(route) = active.routes().get(*index) {
-                *sums.entry((&*route.key, &*route.receiver)).or_default() += bytes;
+                *sums.entry((&*route.receiver, &*route.key)).or_default() += bytes;
             }
         }
         sums
     }
+
+    /// A reload can change the key of any route, but a receiver's name keeps its meaning.
+    fn by_receiver<'a>(&self, active: &'a ActiveConfig) -> HashMap<&'a str, usize> {
+        let mut sums = HashMap::new();
+        for ((receiver, _), bytes) in self.by_route(active) {
+            *sums.entry(receiver).or_default() += bytes;
+        }
+        sums
+    }
+}
+
+/// The size to which the largest parts must be cut in order to save `excess`. The `sizes` descend.
+fn level(sizes: &[usize], excess: usize) -> usize {
+    let mut sum = 0_usize;
+    let mut levels = sizes.iter().enumerate().map(|(index, size)| {
+        sum += size;
+        (sum.saturating_sub(excess) / (index + 1), sizes.get(index + 1).copied().unwrap_or(0))
+    });
+
+    levels.find(|(level, next)| level >= next).map_or(0, |(level, _)| level)
 }
 
 impl Shared {
@@ -101,11 +121,14 @@ impl Shared {
             return Ok(());
         }
 
-        let old_routes = before.by_route(&old);
-        let growth = after.by_route(new).into_iter().map(|(route, bytes)| {
-            (bytes.saturating_sub(old_routes.get(&route).copied().unwrap_or(0)), route)
+        let old_receivers = before.by_receiver(&old);
+        let growth = after.by_receiver(new).into_iter().map(|(receiver, bytes)| {
+            (bytes.saturating_sub(old_receivers.get(receiver).copied().unwrap_or(0)), receiver)
         });
-        let (_, (route, receiver)) = growth.max().unwrap_or_default();
+        let (_, receiver) = growth.max().unwrap_or_default();
+
+        let routes = after.by_route(new).into_iter().filter(|((name, _), _)| *name == receiver);
+        let (_, route) = routes.map(|((_, route), bytes)| (bytes, route)).max().unwrap_or_default();
 
         Err(Overcharge {
             new_bytes: after.total,
@@ -120,22 +143,17 @@ impl Shared {
     pub(in crate::engine) fn plan_waiting_groups(&self) -> std::sync::Arc<WaitingGroups> {
         let active = self.active.load_full();
         let Charge { total, parts } = self.charge_under(&active);
-        let large_bytes = self.options.memory.alerts() / 100;
+        let mut parts = Vec::from_iter(parts);
+        parts.sort_unstable_by_key(|(part, bytes)| (Reverse(*bytes), *part));
 
-        let mut large = Vec::from_iter(parts.into_iter().filter(|(_, bytes)| *bytes > large_bytes));
-        large.sort_unstable_by_key(|(part, bytes)| (Reverse(*bytes), *part));
+        // Every consumer keeps some groups on every route, so that its outage reaches a person.
+        let sizes = Vec::from_iter(parts.iter().map(|(_, bytes)| *bytes));
+        let excess = total.saturating_sub(self.options.memory.alerts_at_most());
+        let level = level(&sizes, excess).max(self.options.memory.alerts() / 1000);
 
         let mut waiting = WaitingGroups::default();
-        let mut excess = total.saturating_sub(self.options.memory.alerts_at_most());
-        for ((index, consumer), bytes) in large {
-            if excess == 0 {
-                break;
-            }
-
-            // Some groups are always made, so that the outage reaches a person.
-            let saved = excess.min(bytes);
-            let made = ((bytes - saved) as u64 * STEPS / bytes as u64).max(1);
-            excess -= saved;
+        for ((index, consumer), bytes) in parts.into_iter().filter(|(_, bytes)| *bytes > level) {
+            let made = (level as u64 * STEPS).div_ceil(bytes as u64);
 
             let name = || active.routes().get(index).map(|route| format!("{:.200}", route.key));
             waiting.made.insert((index, consumer), made);
@@ -212,5 +230,17 @@ impl Shared {
             }
         });
         charge
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::level;
+
+    #[test]
+    fn the_largest_parts_are_cut_to_one_level() {
+        for (excess, expected) in [(0, 100), (30, 70), (60, 45), (140, 10), (500, 0)] {
+            assert_eq!(level(&[100, 50, 20], excess), expected, "{excess}");
+        }
     }
 }
