@@ -1,6 +1,6 @@
 // Double clicks over a slow link, a lost connection, and two people at once.
 // With `into`, pictures of the questions go there.
-import { assert, eventually, given, onceShown, test, violations } from './driver.mjs';
+import { assert, eventually, given, onceShown, settled, test, violations } from './driver.mjs';
 import { post, silence } from './seed.mjs';
 
 const { base, into } = given;
@@ -133,6 +133,31 @@ async function twoPeople(t) {
   await t.close(bob);
 }
 
+/** A list whose rows are held still acts on its groups, and stays live after a question. */
+async function heldList(t) {
+  const ann = await person(t, 'ann');
+  await ann.goto(`${base}/alerts`);
+  await ann.locator('.alert [name=withdraw]').click();
+  await settled(ann);
+
+  for (const [button, expected] of [['take', 'ann,ann'], ['withdraw', ''], ['take', 'ann,ann'],
+    ['withdraw', '']]) {
+    await ann.locator(`.about [name=${button}]`).click();
+    await eventually(`${button} acts`, async () => (await owners()) === expected);
+    await settled(ann);
+  }
+
+  await ann.goto(`${base}/alerts`);
+  await ann.locator('[name=take][value=all]').click();
+  await ann.locator('#save').waitFor();
+  await settled(ann);
+  await ann.goBack();
+
+  await post(base, [{ labels: { alertname: 'Later' } }]);
+  await onceShown(ann, 'the new alert', () => ann.locator('#list:has-text("Later")').count());
+  await t.close(ann);
+}
+
 async function offline(t) {
   const ann = await person(t, 'ann');
   await ann.goto(`${base}/alerts`);
@@ -157,4 +182,5 @@ await test(async (t) => {
   await fastLink(t);
   await twoPeople(t);
   await offline(t);
+  await heldList(t);
 });

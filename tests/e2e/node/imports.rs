@@ -110,3 +110,17 @@ fn an_edit_keeps_the_lines_of_a_text_that_was_not_touched() {
     assert_eq!(edit(None), silence["comment"]);
     assert_eq!(edit(Some("another plan")), "another plan");
 }
+
+#[test]
+fn an_imported_acknowledgement_gives_no_alert_a_second_owner() {
+    let node = start();
+    super::forms::fire(&node, &[json!({"alertname": "Down"})]);
+    assert_eq!(node.amtool("alert ack Down --author=ann").0, Some(0));
+    let export = unexpired(&node);
+
+    assert_eq!(node.amtool("alert ack Down --author=bob --take-over").0, Some(0));
+    import(&node, &export);
+
+    let owners = Vec::from_iter(unexpired(&node).iter().map(|one| one["createdBy"].clone()));
+    assert_eq!(owners, ["bob"]);
+}

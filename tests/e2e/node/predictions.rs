@@ -133,5 +133,22 @@ receivers:
         (page.contains("nobody") && is_explained).then_some(())
     });
     let (is_green, answer) = prediction(&node, "alertname=Lost");
-    assert!(!is_green && answer.contains("failing"), "{answer}");
+    assert!(!is_green && answer.contains("Goes to old, but deliveries fail"), "{answer}");
+}
+
+#[test]
+fn history_does_not_call_a_hanging_request_not_due() {
+    let hanging = Server::start([Reply::hang()]);
+    let config = format!(
+        "route: {{receiver: ops, group_wait: 0s, group_interval: 1h}}\n\
+         receivers: [{{name: ops, webhook_configs: [url: '{}']}}]",
+        hanging.url("/")
+    );
+    let node = start_with(&config, &[], "/-/ready");
+
+    fire(&node, &[json!({"alertname": "Down"})]);
+    eventually("an outage without a certain reason", SOON, || {
+        let reason = &node.json("/history?format=json")["outages"][0]["reason"];
+        (hanging.count() > 0 && reason == "the reason is not known").then_some(())
+    });
 }

@@ -223,21 +223,25 @@ impl Shared {
         let until = outage.end.map_or(now, |(at, _)| at);
         let integrations = active.own_integrations(receiver);
 
-        let stored =
-            integrations.iter().map(|one| self.tables.attempts.get(&one.entry_key(group_key)));
-        if let Some(why) = stored.flatten().find_map(|one| failure(&one, outage.starts_at, until)) {
+        let keys = integrations.iter().map(|one| one.entry_key(group_key));
+        let stored = Vec::from_iter(keys.filter_map(|key| self.tables.attempts.get(&key)));
+        if let Some(why) = stored.iter().find_map(|one| failure(one, outage.starts_at, until)) {
             return Some(format!("the delivery failed: {why}"));
         }
         if !outage.mutes.is_empty() || outage.end.is_some_and(|(_, end)| end == EndCause::Missed) {
             return None;
         }
 
-        // Failures are kept for a day, so only a very short outage is certain after that.
+        // Only an alert that joins a notified group waits for longer than `group_wait`.
+        let has_joined = stored.iter().any(|attempts| {
+            let earlier = attempts.iter().filter(|one| one.at <= outage.starts_at);
+            earlier.last().is_some_and(|one| one.firing > 0)
+        });
+
         let routes = active.routes();
         let route = routes.of_group(group_key, receiver).first().and_then(|at| routes.get(*at));
-        let has_attempts = time::since(now, outage.starts_at) < attempts::EXPIRY;
         let was_early = route.is_some_and(|route| {
-            let next_flush = if has_attempts { route.group_interval } else { Duration::ZERO };
+            let next_flush = if has_joined { route.group_interval } else { Duration::ZERO };
             until <= time::add(outage.starts_at, route.group_wait.max(next_flush))
         });
 

@@ -21,7 +21,7 @@ use tocsin_core::time;
 use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
-use super::silences::form as read_form;
+use super::silences::large_form;
 use super::{stale, withdraw};
 use crate::access::Actor;
 use crate::api::status_of;
@@ -39,6 +39,8 @@ use crate::ui::parts::place::mixed_environments;
 use crate::ui::parts::shown::{ShownVersions, Version};
 use crate::ui::parts::survey::{Survey, TextCounts};
 
+/// A question names each alert that it would take over, which may be a whole storm.
+const FORM_MAX_BYTES: usize = 4 << 20;
 /// Alerts that the page lists.
 const ROWS_MAX: usize = 100;
 /// Alert names that the page counts above the list.
@@ -114,6 +116,8 @@ pub(super) struct AckButton {
     pub(super) value: String,
     /// When the button's page was rendered; later alerts are not covered.
     pub(super) seen: Timestamp,
+    /// When the question was rendered that the button confirms.
+    pub(super) asked: Option<Timestamp>,
     pub(super) shown: ShownVersions,
 }
 
@@ -152,6 +156,7 @@ pub(super) struct AcknowledgePage<'a> {
     upcoming: Vec<DueReceiver>,
     /// Of the acknowledgements that the page shows, including those that have ended.
     version: Version,
+    now: Timestamp,
     /// Why the button has not acted.
     notice: String,
     /// What the visitor has typed.
@@ -205,6 +210,7 @@ impl<'a> AcknowledgePage<'a> {
             lengths: lengths(app),
             upcoming: upcoming(app.engine.upcoming(alerts), request.now),
             version: stale::version(app, alerts),
+            now: request.now,
             notice: String::new(),
             typed_name: String::new(),
             typed_comment: String::new(),
@@ -367,7 +373,7 @@ pub(super) async fn act(
     body: Incoming,
     select: impl Fn(&AckButton) -> Option<Vec<Fingerprint>>,
 ) -> Response<Body> {
-    let text = match read_form(app, request, body).await {
+    let text = match large_form(app, request, body, FORM_MAX_BYTES).await {
         Ok(text) => text,
         Err(answer) => return answer,
     };
@@ -419,6 +425,10 @@ pub(super) async fn act(
             button.value = Vec::from_iter(chosen.iter().map(ToString::to_string)).join(",");
         }
 
+        if acknowledged.is_empty() && !stale::is_any_firing(app, &alerts) {
+            alerts.clear();
+        }
+
         let listed = if has_lost { &chosen } else { &alerts };
         let mut page = AcknowledgePage::new(app, request, f, button, listed);
         page.keep_input(&form);
@@ -464,6 +474,7 @@ impl AckButton {
             action,
             value: values.join(","),
             seen: form.last("seen").parse().unwrap_or(now),
+            asked: form.last("asked").parse().ok(),
             shown: ShownVersions::read(form),
         }
     }

@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use tocsin_core::label::Labels;
 use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{self, Silence, SilenceInput, State};
 use tocsin_core::time;
@@ -158,7 +159,8 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
 
         let mut equal = stored.get(&entry.subject()).into_iter().flatten();
         let is_covered = equal.any(|silence| entry.is_covered_by(silence, app.engine.now()));
-        let new_id = if is_covered { None } else { entry.new_id(app) };
+        let new_id =
+            if is_covered || entry.is_of_owned_alert(app) { None } else { entry.new_id(app) };
 
         let Some(new_id) = new_id.filter(|id| planned.insert(id.clone())) else {
             found.known += 1;
@@ -198,6 +200,16 @@ impl Entry {
         subject(&self.sets, &self.input.created_by, &self.input.comment)
     }
 
+    /// Whether the entry acknowledges an alert that has an owner, who may have taken it over since.
+    fn is_of_owned_alert(&self, app: &App) -> bool {
+        let [matchers] = &self.sets[..] else { return false };
+        let labels = Labels::new(matchers.iter().map(|one| (one.name(), one.value())));
+        let present = app.engine.acknowledgements_of(labels.without_empty().fingerprint());
+
+        self.input.annotations.get(silence::ACKNOWLEDGEMENT) == "true"
+            && present.iter().any(|one| one.state(app.engine.now()) == State::Active)
+    }
+
     /// Whether a silence with the same subject mutes for the entry's whole remaining time.
     fn is_covered_by(&self, silence: &Silence, now: Timestamp) -> bool {
         let from = self.input.starts_at.unwrap_or(now).max(time::add(now, START_TOLERANCE));
@@ -220,7 +232,14 @@ impl Entry {
 
             let earlier_subject =
                 subject(&earlier.matcher_sets, &earlier.created_by, &earlier.comment);
-            if earlier_subject == self.subject() && self.is_covered_by(&earlier, app.engine.now()) {
+
+            // A node whose clock is ahead has started its copy in this node's future.
+            let starts_in_time =
+                Some(earlier.starts_at) <= Some(earlier.updated_at).max(*starts_at);
+            if earlier_subject == self.subject()
+                && starts_in_time
+                && earlier.ends_at >= self.ends_at
+            {
                 break;
             }
         }

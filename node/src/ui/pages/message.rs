@@ -43,6 +43,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
         action: AckAction::Acknowledge,
         value,
         seen: request.now,
+        asked: None,
         shown: ShownVersions::default(),
     };
     let mut page = AcknowledgePage::new(app, request, f, button, offered);

@@ -26,6 +26,8 @@ const ROWS_MAX: usize = 100;
 struct ReportPage<'a> {
     f: Frame,
     filter: String,
+    /// The matchers, if the field has words.
+    matchers: String,
     mistake: String,
     by: String,
     receiver: &'a str,
@@ -69,6 +71,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         &ReportPage {
             f: Frame::new(app, request, "report", "cluster"),
             filter: if text.is_empty() { filter.clone() } else { text.clone() },
+            matchers: if text.is_empty() { String::new() } else { filter.clone() },
             mistake: params.mistake(),
             csv: format!("report{}", link::query(csv)),
             rows: shown.into_iter().map(|row| (history(&row), row)).collect(),

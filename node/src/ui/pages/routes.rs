@@ -50,8 +50,11 @@ struct RoutesPage {
 }
 
 impl RoutesPage {
-    fn has_fallback(&self) -> bool {
-        self.predictions.iter().any(|one| one.fallback.is_some())
+    /// Another group's message may be why an integration fails, so a delivery stays possible.
+    fn failing(&self) -> String {
+        let failing = self.predictions.iter().filter(|one| one.is_failing);
+
+        Vec::from_iter(failing.map(|one| &*one.name)).join(" and ")
     }
 }
 
@@ -61,6 +64,7 @@ struct Prediction {
     /// The receiver, with an integration if these differ.
     name: String,
     condition: ShownPhrase,
+    is_failing: bool,
     /// The receiver's fallback, if an integration is failing.
     fallback: Option<Box<str>>,
 }
@@ -251,6 +255,7 @@ fn predictions(
             route: route.0,
             name: if differ { format!("{receiver} ({integration})") } else { receiver.to_string() },
             condition: prediction(&app.engine, delivery, now),
+            is_failing: is_failing(delivery),
             fallback: app.engine.fallback(receiver).filter(|_| is_failing(delivery)),
         }
     };

@@ -10,7 +10,7 @@ use tocsin_core::silence::{Silence, State};
 use super::acknowledge::{AckAction, AckButton};
 use crate::app::App;
 use crate::engine::{AcknowledgedAlert, AlertQuery};
-use crate::ui::parts::shown::Version;
+use crate::ui::parts::shown::{ShownVersions, Version};
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -42,17 +42,19 @@ fn of_alerts(app: &App, alerts: &[Fingerprint]) -> Vec<(Fingerprint, Arc<Silence
     alerts.iter().flat_map(of_alert).collect()
 }
 
-/// Leaves out the alerts that had an owner when the page offered to acknowledge a whole list.
+/// Leaves out the alerts that had an owner when a question offered to acknowledge a whole list.
 pub(super) fn as_listed(
     app: &App,
     button: &AckButton,
     mut alerts: Vec<Fingerprint>,
 ) -> Vec<Fingerprint> {
-    if button.action == AckAction::Acknowledge && !button.names_alerts() {
+    if let Some(asked) = button.asked
+        && button.action == AckAction::Acknowledge
+        && !button.names_alerts()
+    {
         let now = app.engine.now();
-        let is_freed = |one: &Silence| {
-            one.starts_at <= button.seen && (button.seen..=now).contains(&one.ends_at)
-        };
+        let is_freed =
+            |one: &Silence| one.starts_at <= asked && (asked..=now).contains(&one.ends_at);
         let freed = of_alerts(app, &alerts).into_iter().filter(|(_, one)| is_freed(one));
 
         let freed = HashSet::<_>::from_iter(freed.map(|(alert, _)| alert));
@@ -75,9 +77,10 @@ pub(super) fn judge(
 ) -> Verdict {
     let now = app.engine.now();
     let all = of_alerts(app, chosen);
+    let of_button = button.shown.get(ShownVersions::ALL).or(button.shown.get(&button.value));
     let changes = all.iter().filter_map(|(alert, silence)| {
         let own = || button.shown.get(&alert.to_string());
-        button.shown.get(&button.value).or_else(own)?.change(silence, now)
+        of_button.or_else(own)?.change(silence, now)
     });
     let (own, foreign): (Vec<_>, Vec<_>) = changes.partition(|change| change.is_by(&request.by));
 
@@ -128,7 +131,7 @@ fn active(app: &App, alerts: &[Fingerprint]) -> impl Iterator<Item = Arc<Silence
     all.filter(move |silence| silence.state(now) == State::Active)
 }
 
-fn is_any_firing(app: &App, alerts: &[Fingerprint]) -> bool {
+pub(super) fn is_any_firing(app: &App, alerts: &[Fingerprint]) -> bool {
     let mut fires = false;
     app.engine.each_wanted(&AlertQuery::default(), alerts, |_| fires = true);
     fires

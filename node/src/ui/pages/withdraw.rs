@@ -13,7 +13,7 @@ use crate::engine::AcknowledgedAlert;
 use crate::message::cut::listed;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::labels::{ShownAck, shown_ack};
-use crate::ui::parts::shown::Version;
+use crate::ui::parts::shown::{ShownVersions, Version};
 use crate::ui::parts::{place, timeline};
 
 const ROWS_MAX: usize = 20;

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::app::Query;
 
 /// The state of some silences when a page was made.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version {
     /// The time of their latest change.
     changed_ms: i64,
@@ -58,9 +58,8 @@ impl Version {
         let has_ended = silence.state(now) == State::Expired;
         let author = Some(&*silence.created_by).filter(|name| !name.is_empty() && !has_ended);
         let new_author = author.filter(|_| author_hash(silence) != self.author);
-        let owner = author.filter(|_| silence.is_acknowledgement());
 
-        Some(Change { silence, by: new_author.or(silence.logins.updater()).or(owner), has_ended })
+        Some(Change { silence, by: new_author.or(silence.logins.updater()), has_ended })
     }
 }
 
@@ -71,14 +70,18 @@ impl fmt::Display for Version {
 }
 
 impl ShownVersions {
-    pub(crate) fn read(form: &Query<'_>) -> Self {
-        let fields = form.all("shown").filter_map(|field| field.split_once('@'));
+    /// The target of a question, whose form has only one button.
+    pub(crate) const ALL: &str = "*";
 
-        Self(
-            fields
-                .filter_map(|(version, to)| Some((to.into(), Version::parse(version)?)))
-                .collect(),
-        )
+    pub(crate) fn read(form: &Query<'_>) -> Self {
+        let mut versions = HashMap::<String, Version>::new();
+
+        for (text, target) in form.all("shown").filter_map(|field| field.split_once('@')) {
+            let Some(version) = Version::parse(text) else { continue };
+            let latest = versions.entry(target.to_owned()).or_default();
+            *latest = version.max(*latest);
+        }
+        Self(versions)
     }
 
     pub(crate) fn get(&self, target: &str) -> Option<Version> {

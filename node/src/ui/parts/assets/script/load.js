@@ -73,6 +73,7 @@ const adopt = (page, parts, until, live) => {
   readServerClock(page);
   document.title = page.title || document.title;
   document.body.dataset.versions = page.body.dataset.versions ?? '';
+  if (parts.includes('#main')) document.body.dataset.topics = page.body.dataset.topics ?? '';
 
   const show = (selectors) => {
     for (const selector of selectors) {
