@@ -2,7 +2,7 @@
 namespace: tocsin
 name: cluster
 # packaging/build sets the version of the release.
-version: 2.0.0
+version: 3.0.0
 readme: README.md
 authors: [The authors of Tocsin]
 description: Install, change, upgrade, migrate and restore a Tocsin cluster

@@ -9,7 +9,7 @@ alertmanager:
     image:
       registry: registry.example
       repository: tocsin
-      tag: "2.0.0"
+      tag: "3.0.0"
     # The Alertmanager version that Tocsin is compatible with. Without this key, the chart would
     # give the operator the image's tag as the version.
     version: v0.35.0
