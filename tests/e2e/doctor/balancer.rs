@@ -82,7 +82,7 @@ fn a_server_without_a_report_is_not_healthy() {
     let alertmanager = Alertmanager::start("route: {receiver: r}\nreceivers: [{name: r}]\n");
     site.nodes[0].port = alertmanager.address.port();
     site.restart_balancer(1, "", "");
-    site.finds(site.frontend, "status_unknown", "Alertmanager serves no");
+    site.finds(site.frontend, "status_unknown", "not Tocsin");
     site.finds(site.stats, "status_unknown", "Alertmanager serves no");
 }
 
