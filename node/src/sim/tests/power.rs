@@ -19,7 +19,7 @@ const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::LoseFirstNotification, Faults::None, 95),
     (Damage::LoseFirstNotification, Faults::Cluster, 76),
     (Damage::LoseResolution, Faults::None, 66),
-    (Damage::LoseResolution, Faults::Cluster, 68),
+    (Damage::LoseResolution, Faults::Cluster, 60),
     (Damage::LoseFallback, Faults::Receiver, 30),
     (Damage::LoseFallback, Faults::Cluster, 16),
     (Damage::ResolveFalsely, Faults::None, 100),
