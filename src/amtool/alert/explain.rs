@@ -274,10 +274,10 @@ async fn hindrances(
         };
     }
     for fingerprint in &alert.status.inhibited_by {
-        let source = sources
-            .alerts
-            .get(fingerprint)
-            .map_or_default(|labels| shown(&tocsin_node::shapes::pairs(labels)));
+        let source = sources.alerts.get(fingerprint).map_or_else(
+            || "among too many to read".to_owned(),
+            |labels| shown(&tocsin_node::shapes::pairs(labels)),
+        );
         let _ = writeln!(text, "  inhibited by alert {source} ({fingerprint})");
     }
     if text.is_empty() && alert.status.state == "active" {

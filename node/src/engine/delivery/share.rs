@@ -15,7 +15,7 @@ pub(super) enum Room {
     /// Only the first attempt of each route.
     Reserve,
     /// Only one attempt of each integration. That one always starts, so that a healthy team or a
-    /// fallback never waits for another service.
+    /// fallback need not wait for another service.
     One,
 }
 

@@ -16,13 +16,33 @@ use crate::engine::tables::alerts::AlertRef;
 
 /// The part of a consumer's groups that [`WaitingGroups`] lets through is counted in these steps.
 const STEPS: u64 = 64;
+/// So many of a consumer's groups on a route are always made, so that its outage reaches a person.
+const GROUPS_MIN: usize = 3;
 
 /// The charge of all stored alerts.
 #[derive(Default)]
 struct Charge {
     total: usize,
     /// What the groups add, by route and consumer.
-    parts: HashMap<(RouteIndex, u64), usize>,
+    parts: HashMap<(RouteIndex, u64), Part>,
+}
+
+/// The groups of one consumer on one route.
+#[derive(Default)]
+struct Part {
+    bytes: usize,
+    /// A bit for each of the [`STEPS`] that has a group.
+    occupied_steps: u64,
+}
+
+impl Part {
+    /// The steps to make, so that about `level` bytes remain.
+    fn steps_within(&self, level: usize) -> u64 {
+        let mut occupied = (0..STEPS).filter(|step| self.occupied_steps >> step & 1 == 1);
+        let least = occupied.nth(GROUPS_MIN - 1).map_or(STEPS, |step| step + 1);
+
+        (level as u64 * STEPS).div_ceil(self.bytes.max(1) as u64).max(least)
+    }
 }
 
 /// Why a configuration does not fit the stored alerts.
@@ -75,7 +95,7 @@ impl Charge {
     /// By the receiver and key of each route.
     fn by_route<'a>(&self, active: &'a ActiveConfig) -> HashMap<(&'a str, &'a str), usize> {
         let mut sums = HashMap::new();
-        for ((index, _), bytes) in &self.parts {
+        for ((index, _), Part { bytes, .. }) in &self.parts {
             if let Some(route) = active.routes().get(*index) {
                 *sums.entry((&*route.receiver, &*route.key)).or_default() += bytes;
             }
@@ -144,16 +164,20 @@ impl Shared {
         let active = self.active.load_full();
         let Charge { total, parts } = self.charge_under(&active);
         let mut parts = Vec::from_iter(parts);
-        parts.sort_unstable_by_key(|(part, bytes)| (Reverse(*bytes), *part));
+        parts.sort_unstable_by_key(|(key, part)| (Reverse(part.bytes), *key));
 
-        // Every consumer keeps some groups on every route, so that its outage reaches a person.
-        let sizes = Vec::from_iter(parts.iter().map(|(_, bytes)| *bytes));
-        let excess = total.saturating_sub(self.options.memory.alerts_at_most());
-        let level = level(&sizes, excess).max(self.options.memory.alerts() / 1000);
+        // Groups keep half of the share even if the alerts alone exceed it, as those of peers can.
+        let memory = self.options.memory;
+        let sizes = Vec::from_iter(parts.iter().map(|(_, part)| part.bytes));
+        let saved_max = sizes.iter().sum::<usize>().saturating_sub(memory.alerts() / 2);
+        let level = level(&sizes, total.saturating_sub(memory.alerts_at_most()).min(saved_max));
 
         let mut waiting = WaitingGroups::default();
-        for ((index, consumer), bytes) in parts.into_iter().filter(|(_, bytes)| *bytes > level) {
-            let made = (level as u64 * STEPS).div_ceil(bytes as u64);
+        for ((index, consumer), part) in parts {
+            let made = part.steps_within(level);
+            if made >= STEPS {
+                continue;
+            }
 
             let name = || active.routes().get(index).map(|route| format!("{:.200}", route.key));
             waiting.made.insert((index, consumer), made);
@@ -164,7 +188,7 @@ impl Shared {
             (false, Some(route)) => error!(
                 route,
                 "the stored alerts do not fit into --memory.limit with these routes, so groups of \
-                 the largest consumer wait; group this route by fewer labels, or raise the limit"
+                 the largest consumers wait; group this route by fewer labels, or raise the limit"
             ),
             (true, None) => info!("no alert group waits for memory any more"),
             _ => {}
@@ -219,14 +243,18 @@ impl Shared {
             let consumer = AlertConsumer::of(&alert).id();
             for index in active.routes().matching(&alert) {
                 let Some(route) = active.routes().get(index) else { continue };
-                let members = sizes.entry((index, route.group_fingerprint(&alert))).or_default();
+                let group = route.group_fingerprint(&alert);
+                let members = sizes.entry((index, group)).or_default();
                 *members += 1;
 
                 let integrations = active.integration_count(index);
                 let membership = Membership { members: *members as usize, integrations };
                 let bytes = size.member_bytes(membership, message_max_bytes);
                 charge.total += bytes;
-                *charge.parts.entry((index, consumer)).or_default() += bytes;
+
+                let part = charge.parts.entry((index, consumer)).or_default();
+                part.bytes += bytes;
+                part.occupied_steps |= 1 << (group.0 % STEPS);
             }
         });
         charge
@@ -235,7 +263,15 @@ impl Shared {
 
 #[cfg(test)]
 mod tests {
-    use super::level;
+    use super::{Part, STEPS, level};
+
+    #[test]
+    fn a_consumer_keeps_three_groups_however_little_room_there_is() {
+        let steps = |occupied_steps| Part { bytes: 1 << 20, occupied_steps }.steps_within(0);
+
+        assert_eq!(steps(1 << 40 | 1 << 7), STEPS);
+        assert_eq!(steps(0b1101_0010), 7);
+    }
 
     #[test]
     fn the_largest_parts_are_cut_to_one_level() {
