@@ -1,6 +1,7 @@
 //! The demo's HTTP requests to its own nodes and balancer.
 
 use http::Method;
+use http::header::{HeaderValue, USER_AGENT};
 use serde_json::Value;
 use tocsin_node::client::{Client, Request, report};
 use tocsin_node::config_reader::http::HttpConfig;
@@ -35,6 +36,10 @@ pub(super) async fn request(
         Url::parse(&format!("http://127.0.0.1:{port}{path}")).map_err(|error| report(&error))?;
     let client = Client::new(&unverified(HttpConfig::default())).map_err(|error| report(&error))?;
 
-    let answer = client.fetch(Request::json(method, url, body)).await;
+    // With amtool's name, the alerts would be tests, and the pages would say that none arrive.
+    let name = HeaderValue::from_static("tocsin-demo");
+    let request = Request::json(method, url, body).header(USER_AGENT, name);
+
+    let answer = client.fetch(request).await;
     answer.map(|answer| answer.status).map_err(|error| report(&error))
 }

@@ -46,6 +46,8 @@ fn incident_groups_inhibits_and_flaps_while_a_node_is_dead() {
     wait_for(&demo, 1, "firing: HighErrorRate on web-1, web-2, web-3 (critical)");
     wait_for(&demo, 1, "firing: QueueGrowing on worker-1 (info)");
     wait_for_alerts(base, "active=false&inhibited=true", 2);
+    let page = http::get(base, "/alerts").expect("a response").body;
+    assert!(page.contains("Last alerts") && !page.contains("No alerts have arrived"), "{page}");
 
     let output = demo.output();
     let links: Vec<url::Url> =
