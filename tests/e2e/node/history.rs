@@ -182,7 +182,7 @@ fn the_history_is_true_before_the_next_flush() {
 
     assert_eq!(node.amtool("alert ack Disk --author=ann").0, Some(0));
     assert_eq!(node.amtool("alert ack Disk --author=bob --take-over").0, Some(0));
-    submit(&node, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy"), ("confirmed", "yes")]);
+    submit(&node, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy")]);
     post(&node, &disk, 0);
 
     let explained = node.amtool("alert explain Disk").1;

@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
-use tocsin_core::label::Labels;
+use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{self, Silence, SilenceInput, State};
 use tocsin_core::time;
@@ -142,6 +142,7 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
         stored.entry(subject).or_default().push(one);
     }
 
+    let mut owned = HashSet::<_>::from_iter(app.engine.acknowledged().iter().map(|one| one.alert));
     let mut planned = HashSet::new();
     let mut found = ImportedText::default();
     for (number, json) in (1..).zip(&list) {
@@ -159,8 +160,8 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
 
         let mut equal = stored.get(&entry.subject()).into_iter().flatten();
         let is_covered = equal.any(|silence| entry.is_covered_by(silence, app.engine.now()));
-        let new_id =
-            if is_covered || entry.is_of_owned_alert(app) { None } else { entry.new_id(app) };
+        let has_owner = entry.acknowledged_alert().is_some_and(|alert| !owned.insert(alert));
+        let new_id = if is_covered || has_owner { None } else { entry.new_id(app) };
 
         let Some(new_id) = new_id.filter(|id| planned.insert(id.clone())) else {
             found.known += 1;
@@ -200,14 +201,13 @@ impl Entry {
         subject(&self.sets, &self.input.created_by, &self.input.comment)
     }
 
-    /// Whether the entry acknowledges an alert that has an owner, who may have taken it over since.
-    fn is_of_owned_alert(&self, app: &App) -> bool {
-        let [matchers] = &self.sets[..] else { return false };
+    /// The alert, if the entry is an acknowledgement.
+    fn acknowledged_alert(&self) -> Option<Fingerprint> {
+        let [matchers] = &self.sets[..] else { return None };
         let labels = Labels::new(matchers.iter().map(|one| (one.name(), one.value())));
-        let present = app.engine.acknowledgements_of(labels.without_empty().fingerprint());
 
-        self.input.annotations.get(silence::ACKNOWLEDGEMENT) == "true"
-            && present.iter().any(|one| one.state(app.engine.now()) == State::Active)
+        let is_acknowledgement = self.input.annotations.get(silence::ACKNOWLEDGEMENT) == "true";
+        is_acknowledgement.then(|| labels.without_empty().fingerprint())
     }
 
     /// Whether a silence with the same subject mutes for the entry's whole remaining time.

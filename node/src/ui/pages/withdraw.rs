@@ -47,8 +47,9 @@ pub(super) fn page(
 ) -> Option<Response<Body>> {
     let mut owners = BTreeSet::from_iter(ending.iter().map(|one| &*one.silence.created_by));
 
-    // *Undo* selects by itself what it may end.
-    let is_foreign = !button.is_undo() && owners.iter().any(|owner| *owner != name);
+    // *Undo* selects by itself what it may end, and a script has no page that could ask.
+    let may_ask = !button.is_undo() && !form.last("shown").is_empty();
+    let is_foreign = may_ask && owners.iter().any(|owner| *owner != name);
     if verdict == Verdict::AsShown && (!is_foreign || !form.last("confirmed").is_empty()) {
         return None;
     }
