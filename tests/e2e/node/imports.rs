@@ -70,14 +70,17 @@ fn a_file_restores_the_silences_that_were_expired_by_mistake() {
 }
 
 #[test]
-fn an_import_takes_thousands_of_silences_and_names_a_wrong_entry() {
+fn an_import_takes_thousands_of_entries_and_names_a_wrong_one() {
     let node = start();
-    let mut entries = Vec::from_iter((0..6244).map(|rack| entry(&rack.to_string(), "ann", (1, 2))));
-    entries.push(entry("backwards", "ann", (2, 1)));
+
+    // As in a real export, most silences have ended.
+    let days = |rack| if rack < 200 { (1, 2) } else { (-2, -1) };
+    let entries = (0..5_100).map(|rack| entry(&rack.to_string(), "ann", days(rack)));
+    let entries = Vec::from_iter(entries.chain([entry("backwards", "ann", (2, 1))]));
 
     let page = import(&node, &entries).body;
-    assert!(page.contains("6244 were imported") && page.contains("must be before end time"));
-    assert_eq!(unexpired(&node).len(), 6244);
+    assert!(page.contains("200 were imported") && page.contains("must be before end time"));
+    assert_eq!(unexpired(&node).len(), 200);
 }
 
 #[test]
