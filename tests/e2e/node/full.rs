@@ -10,6 +10,7 @@ use crate::harness::node::Node;
 use crate::harness::{eventually, from_now, http};
 
 const PATIENCE: Duration = Duration::from_secs(180);
+const BATCH: usize = 500;
 const CONTAINER_MIB: usize = 128;
 /// What one request may add to the node's memory.
 const REQUEST_MAX_MIB: usize = 32;
@@ -85,7 +86,7 @@ impl FullNode {
             json!({"labels": labels, "annotations": {"summary": "Not ready"}, "endsAt": ends_at})
         };
 
-        Vec::from_iter(numbers).chunks(500).all(|batch| {
+        Vec::from_iter(numbers).chunks(BATCH).all(|batch| {
             self.node.post("/api/v2/alerts", &batch.iter().map(alert).collect()).status == 200
         })
     }
@@ -101,8 +102,28 @@ impl FullNode {
         }
     }
 
+    fn wait_grouped(&self, number: usize) {
+        let path = format!("/api/v2/alerts/groups?filter=pod%3Dcart-7c9f6d5b8-{number:08}");
+
+        eventually("the storm is grouped", PATIENCE, || {
+            self.node.get(&path).contains("Storm").then_some(())
+        });
+    }
+
     fn fill_alerts(&mut self) {
-        assert!(!self.post(0..200_000, "Storm", 3600), "the alerts' share is full");
+        // An alert reserves more until it is grouped, so only a refusal after that is final.
+        for first in (0..).step_by(BATCH) {
+            let post = || self.post(first..first + BATCH, "Storm", 3600);
+            if post() {
+                continue;
+            }
+
+            self.wait_grouped(first.saturating_sub(1));
+            if !post() {
+                break;
+            }
+        }
+
         eventually("the history is full", PATIENCE, || {
             self.node.get("/api/v2/status/health").contains("history_full").then_some(())
         });
@@ -237,7 +258,11 @@ fn no_request_takes_much_memory_of_a_full_node_level_2() {
                 let headers = [("Content-Type", kind)];
                 let headers = if kind.is_empty() { &[][..] } else { &headers };
                 let [before, peak] = full.measure(|| {
-                    http::request(full.node.port, method, &target, headers, &body).expect(&target);
+                    let mut response =
+                        http::send(full.node.port, method, &target, headers, &body).expect(&target);
+
+                    response.set_read_timeout(Some(PATIENCE)).expect("a socket");
+                    std::io::copy(&mut response, &mut std::io::sink()).expect(&target);
                 });
 
                 let line = format!("{method} {target} {body}: from {before} to {peak} MiB");
