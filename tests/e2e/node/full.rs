@@ -22,8 +22,8 @@ const TABLES: [&str; 2] =
 /// The widest parameters. A route ignores those that it does not know.
 const WIDEST: &str = "by=alertname,pod,namespace,image&limit=1000000&period=7d&silenced=true\
     &inhibited=true&state=all&filter=pod%3D~%22.%2B%22&preview=1";
-/// Other views of the web UI's pages, which would hide the work of the widest parameters.
-const VIEWS: [&str; 2] = ["view=notifications", "format=csv&by=pod&period=7d"];
+/// Selects a page's other view, which would hide the work of the widest parameters.
+const OTHER_VIEW: &str = "view=notifications&format=csv&period=7d";
 
 /// A method, and the parts of a path. A part that is a variable has no text.
 type Route = (&'static str, Vec<Option<&'static str>>);
@@ -248,7 +248,7 @@ fn no_request_takes_much_memory_of_a_full_node_level_2() {
     let mut excesses = Vec::new();
     for (method, parts) in routes {
         let is_page = method == "GET" && parts.first() != Some(&Some("api"));
-        let queries = Vec::from_iter(VIEWS.into_iter().filter(|_| is_page).chain([WIDEST]));
+        let queries = if is_page { &[OTHER_VIEW, WIDEST][..] } else { &[WIDEST] };
         let paths = full.paths(&parts);
 
         for target in
