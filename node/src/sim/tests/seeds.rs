@@ -203,7 +203,8 @@ fn allowance(share: f64, seeds: usize) -> f64 {
 
 #[test]
 fn a_seed_replays_the_same_trace_level_2() {
-    for seed in seeds(4) {
+    // In the last seed, alerts have left several groups of one receiver.
+    for seed in seeds(4).chain([41_650_670]) {
         let _replay = Replay(seed);
         let first = run(&scenario(seed));
         let second = run(&scenario(seed));

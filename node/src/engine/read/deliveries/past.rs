@@ -39,7 +39,9 @@ impl DeliveryReader<'_> {
 
         for (alert, deliveries) in alerts.iter().zip(&mut found) {
             let mut timelines = Vec::from_iter(keys[alert].iter().filter_map(|key| table.get(key)));
-            timelines.sort_by(|one, other| one.receiver.cmp(&other.receiver));
+            timelines.sort_by(|one, other| {
+                (&one.receiver, &one.group_key).cmp(&(&other.receiver, &other.group_key))
+            });
             let Some(alert) = self.past_alert(*alert, timelines) else { continue };
 
             self.add_from_ledgers(&alert, &mut ledgers, deliveries);
