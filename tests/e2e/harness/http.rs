@@ -7,6 +7,9 @@ use std::time::Duration;
 use serde_json::Value;
 use tocsin_testkit::Message;
 
+/// A debug build takes long for a page of a storm, and a small node makes one page at a time.
+const PATIENCE: Duration = Duration::from_secs(180);
+
 /// What came back.
 #[derive(Debug)]
 pub(crate) struct Answer {
@@ -69,8 +72,8 @@ pub(crate) fn send(
 ) -> std::io::Result<TcpStream> {
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], port));
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
-    stream.set_read_timeout(Some(Duration::from_secs(20)))?;
-    stream.set_write_timeout(Some(Duration::from_secs(20)))?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_write_timeout(Some(PATIENCE))?;
     let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
     if !headers.iter().any(|(name, _)| *name == "Host") {
         head.push_str(&format!("Host: 127.0.0.1:{port}\r\n"));

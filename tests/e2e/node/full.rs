@@ -261,7 +261,6 @@ fn no_request_takes_much_memory_of_a_full_node_level_2() {
                     let mut response =
                         http::send(full.node.port, method, &target, headers, &body).expect(&target);
 
-                    response.set_read_timeout(Some(PATIENCE)).expect("a socket");
                     std::io::copy(&mut response, &mut std::io::sink()).expect(&target);
                 });
 
