@@ -68,9 +68,10 @@ impl FullNode {
 
         let mut full = Self { node, names: Vec::new(), healthy, _silent: silent };
         full.add_past_groups();
+        full.fill_silences();
         full.post(0..1_500, "Hanging", 3600);
         full.fill_alerts();
-        full.fill_silences();
+        full.use_up_silences();
         full
     }
 
@@ -139,6 +140,7 @@ impl FullNode {
         self.names.push(message.chars().take_while(|one| !"\"|>".contains(*one)).collect());
     }
 
+    /// Comes before the storm, which would slow down each of these thousands of posts.
     fn fill_silences(&mut self) {
         let silence = |value: String, is_regex| {
             let silence = json!({
@@ -154,11 +156,14 @@ impl FullNode {
         let half = silence("cart-.*[0-4]".to_owned(), true).json();
         let regexes = (0..).map(|number| silence(format!(r"(db|web)-{number}-\d+\..*"), true));
         assert!(regexes.take_while(|response| response.status == 200).count() > 500);
+        self.names.extend(half["silenceID"].as_str().map(str::to_owned));
+    }
 
+    /// Acknowledgements take what the regular expressions have left of the silences' share.
+    fn use_up_silences(&self) {
         let request = json!({"filter": ["alertname=Storm"], "createdBy": "ann"});
         let response = self.node.post("/api/v2/acknowledgements", &request);
         assert!(response.body.contains("no memory is left for silences"), "{}", response.body);
-        self.names.extend(half["silenceID"].as_str().map(str::to_owned));
     }
 
     /// The node's memory in MiB before some work, and its peak during the work. The program's code
@@ -194,7 +199,12 @@ fn config(healthy: &Server, silent: &TcpListener) -> String {
     let hook = |number| json!({"url": format!("http://{address}/{number}")});
     let route = |name: &str, receiver, group_by| {
         let matcher = format!("alertname={name}");
-        json!({"matchers": [matcher], "receiver": receiver, "group_by": [group_by]})
+        json!({
+            "matchers": [matcher],
+            "receiver": receiver,
+            "group_by": [group_by],
+            "group_interval": "20s",
+        })
     };
 
     let config = json!({
@@ -202,7 +212,7 @@ fn config(healthy: &Server, silent: &TcpListener) -> String {
             "receiver": "chat",
             "group_by": ["namespace"],
             "group_wait": "0s",
-            "group_interval": "20s",
+            "group_interval": "1m",
             "routes": [route("Past", "pager", "pod"), route("Hanging", "hanging", "pod")],
         },
         "inhibit_rules": [{
