@@ -151,35 +151,73 @@ fn a_loopback_address_in_the_image_gets_a_remedy_that_fits_the_terminal() {
     }
 }
 
-#[test]
-fn a_node_with_an_outdated_secret_file_is_named_until_the_file_changes() {
-    let current = Server::start([Reply::text(200, "")]);
-    let revoked = Server::start([Reply::text(404, "no_service")]);
-
+/// Starts two nodes, and waits for the finding about the second, whose webhook URL is revoked.
+/// `url_setting` turns a node's index and its URL into a setting of the webhook.
+fn start_with_refused_node(
+    services: &[Server; 2],
+    url_setting: impl Fn(&Site, usize, &str) -> String,
+) -> Site {
     let mut site = Site::new(2);
-    for (index, service) in [&current, &revoked].into_iter().enumerate() {
-        site.write(&format!("n{index}.url"), &service.url("/"));
-        site.write(
-            &format!("n{index}.yml"),
-            &format!(
-                "route: {{receiver: ops, group_by: [alertname], group_wait: 0s}}\n\
-                 receivers: [{{name: ops, webhook_configs: [{{url_file: n{index}.url}}]}}]\n"
-            ),
-        );
+    for (index, service) in services.iter().enumerate() {
+        let setting = url_setting(&site, index, &service.url("/"));
+        site.write(&format!("n{index}.yml"), &webhook_config(&setting));
         site.restart(index, &[]);
     }
     let port = site.nodes[0].port;
-    let is_named = |report: &_| has(report, "receiver_refuses_node", "no_service");
 
     // The group decides which node sends first.
     let number = std::cell::Cell::new(0);
     site.wait_for(&[&url(port)], |report| {
-        if revoked.seen().len() < 2 {
+        if services[1].seen().len() < 2 {
             fire(port, &format!("Outage{}", number.replace(number.get() + 1)));
+            return None;
         }
-        is_named(report)
+
+        // A later attempt of the second node would renew or end the finding by itself.
+        let is_all_delivered = services[0].seen().len() >= number.get();
+        has(report, "receiver_refuses_node", "no_service").filter(|()| is_all_delivered)
     });
 
-    site.write("n1.url", &current.url("/"));
-    site.wait_for(&[&url(port)], |report| is_named(report).is_none().then_some(()));
+    site
+}
+
+fn current_and_revoked() -> [Server; 2] {
+    [Reply::text(200, ""), Reply::text(404, "no_service")].map(|reply| Server::start([reply]))
+}
+
+fn webhook_config(url_setting: &str) -> String {
+    format!(
+        "route: {{receiver: ops, group_by: [alertname], group_wait: 0s}}\n\
+         receivers: [{{name: ops, webhook_configs: [{{{url_setting}}}]}}]\n"
+    )
+}
+
+fn wait_until_no_node_is_named(site: &Site) {
+    site.wait_for(&[&url(site.nodes[0].port)], |report| {
+        has(report, "receiver_refuses_node", "no_service").is_none().then_some(())
+    });
+}
+
+#[test]
+fn a_node_with_an_outdated_secret_file_is_named_until_the_file_changes() {
+    let services = current_and_revoked();
+    let site = start_with_refused_node(&services, |site, index, url| {
+        site.write(&format!("n{index}.url"), url);
+        format!("url_file: n{index}.url")
+    });
+
+    site.write("n1.url", &services[0].url("/"));
+
+    wait_until_no_node_is_named(&site);
+}
+
+#[test]
+fn a_node_with_an_outdated_inline_secret_is_named_until_its_configuration_changes() {
+    let services = current_and_revoked();
+    let site = start_with_refused_node(&services, |_, _, url| format!("url: '{url}'"));
+
+    site.write("n1.yml", &webhook_config(&format!("url: '{}'", services[0].url("/"))));
+    assert_eq!(http::status(site.nodes[1].port, "POST", "/-/reload", &[]), 200);
+
+    wait_until_no_node_is_named(&site);
 }
