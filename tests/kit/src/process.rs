@@ -44,8 +44,12 @@ impl Process {
     #[track_caller]
     pub fn wait_line<T>(&mut self, what: &str, pick: impl Fn(&str) -> Option<T>) -> T {
         eventually(&format!("{}: {what}", self.name), Duration::from_secs(60), || {
+            // A process can end before its last lines are read. Each reader holds a reference.
+            let is_all_read = Arc::strong_count(&self.lines) == 1;
             let found = self.output().iter().find_map(|line| pick(line));
+
             if found.is_none()
+                && is_all_read
                 && let Ok(Some(status)) = self.child.try_wait()
             {
                 panic!(
