@@ -199,17 +199,10 @@ fn kafka(block: &mut Block<'_>) -> Kafka {
 /// Why Tocsin cannot use an output to Kafka that is valid.
 pub(super) fn impossible(kafka: &Kafka) -> Option<&'static str> {
     let colons = |broker: &String| broker.matches(':').count();
-    if !cfg!(feature = "kafka") {
-        Some(
-            "this program was built without a Kafka client; use webhook_outputs, file_outputs or stdout_outputs, \
-             or build it with `--features kafka`",
-        )
-    } else if kafka.tls.is_some() && kafka.brokers.iter().any(|broker| colons(broker) > 1) {
-        Some(
-            "IPv6 broker addresses are not supported with tls_config; use a host name or an IPv4 \
-             address",
-        )
-    } else {
-        None
-    }
+    let has_ipv6_broker = kafka.brokers.iter().any(|broker| colons(broker) > 1);
+
+    (kafka.tls.is_some() && has_ipv6_broker).then_some(
+        "IPv6 broker addresses are not supported with tls_config; use a host name or an IPv4 \
+         address",
+    )
 }

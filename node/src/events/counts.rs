@@ -19,7 +19,6 @@ pub(super) struct EventCounts {
     /// Events that found the queue of an output full; for Kafka also those that were given up.
     pub(super) output_drops: Arc<Family<Counter>>,
     /// By output and `timeout`, `network`, `broker` or `unknown`.
-    #[cfg(feature = "kafka")]
     pub(super) kafka_errors: Arc<Family<Counter>>,
 }
 
@@ -76,7 +75,6 @@ impl EventCounts {
                 "The total number of events dropped by an output due to a full local buffer.",
                 &["output"],
             ),
-            #[cfg(feature = "kafka")]
             kafka_errors: registry.counters(
                 "alertmanager_event_kafka_produce_errors_total",
                 "The total number of Kafka produce attempts that failed.",
@@ -101,7 +99,6 @@ mod tests {
         counts.bytes.with(&["notification", "stdout"]).add(700);
         counts.dropped.with(&["alert_created"]).add(2);
         counts.output_drops.with(&["stdout"]).add(4);
-        #[cfg(feature = "kafka")]
         counts.kafka_errors.with(&["kafka:b/t", "network"]).add(6);
         let text = registry.text();
         for line in [
@@ -109,7 +106,6 @@ mod tests {
             r#"event_recorder_bytes_written_total{event_type="notification",output="stdout"} 700"#,
             r#"events_dropped_total{event_type="alert_created"} 2"#,
             r#"event_output_drops_total{output="stdout"} 4"#,
-            #[cfg(feature = "kafka")]
             r#"event_kafka_produce_errors_total{error_type="network",output="kafka:b/t"} 6"#,
             "event_recorder_queue_length 5",
         ] {

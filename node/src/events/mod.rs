@@ -6,7 +6,6 @@
 mod counts;
 mod file;
 mod json;
-#[cfg(feature = "kafka")]
 mod kafka;
 mod output;
 mod shape;

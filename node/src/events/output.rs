@@ -10,7 +10,6 @@ use tracing::error;
 use super::counts::EventCounts;
 use super::file::FileOutput;
 use super::json::EventFormat;
-#[cfg(feature = "kafka")]
 use super::kafka::KafkaOutput;
 use super::webhook::WebhookOutput;
 use crate::client::report;
@@ -34,7 +33,6 @@ pub(super) struct Output {
 enum OutputTarget {
     File(FileOutput),
     Webhook(WebhookOutput),
-    #[cfg(feature = "kafka")]
     Kafka(KafkaOutput),
 }
 
@@ -78,7 +76,6 @@ impl Outputs {
                 }
             }
         }
-        #[cfg(feature = "kafka")]
         for output in &config.kafka {
             let name = output.label(|| {
                 let mut brokers = output.target.brokers.clone();
@@ -144,21 +141,15 @@ impl Output {
                 webhook.queue(line.slice(..line.len() - 1));
                 line.len()
             }
-            #[cfg(feature = "kafka")]
             OutputTarget::Kafka(kafka) => kafka.queue(&line.slice(..line.len() - 1)),
         };
         counts.record(kind, &self.name, Some(bytes));
     }
 
-    #[cfg_attr(
-        not(feature = "kafka"),
-        expect(unused_variables, reason = "only Kafka waits so long")
-    )]
     async fn close(self, patience: Duration) {
         match self.target {
             OutputTarget::File(file) => file.close().await,
             OutputTarget::Webhook(webhook) => webhook.close().await,
-            #[cfg(feature = "kafka")]
             OutputTarget::Kafka(kafka) => kafka.close(patience).await,
         }
     }

@@ -241,12 +241,6 @@ async fn without_the_feature_nothing_is_written() {
     assert!(!world.dir.path().join("events.jsonl").exists());
 }
 
-#[cfg(not(feature = "kafka"))]
-#[test]
-fn kafka_is_checked_and_then_refused_where_it_would_be_used() {
-    check_refused("{brokers: [b], topic: a}", "built without a Kafka client");
-}
-
 /// That an output is right, and refused where the recorder is on.
 #[track_caller]
 pub(super) fn check_refused(kafka: &str, expected: &str) {

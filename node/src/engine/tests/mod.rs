@@ -16,7 +16,6 @@ mod floor;
 mod growth;
 mod heartbeats;
 mod incidents;
-#[cfg(feature = "kafka")]
 mod kafka;
 mod large;
 mod limits;
