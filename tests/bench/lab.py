@@ -31,7 +31,7 @@ route:
   repeat_interval: 1h
   routes: %(routes)s
 receivers: [
-  {name: sink, webhook_configs: [{url: "http://127.0.0.1:%(port)d/", max_alerts: %(max_alerts)d}]}
+  {name: sink, webhook_configs: [{url: "http://127.0.0.1:%(port)d/"}]}
   %(receivers)s ]
 """
 NGINX = """
@@ -50,9 +50,9 @@ class Topology:
     """Nodes behind `tocsin lb`, and a webhook in this process. `receivers` begins with a comma."""
 
     def __init__(self, tocsin: str, directory: str, receivers: str = "", routes: str = "[]",
-                 flags: Sequence[str] = (), nodes: int = 3, max_alerts: int = 0) -> None:
+                 flags: Sequence[str] = (), nodes: int = 3) -> None:
         self._tocsin = tocsin
-        self._settings = {"routes": routes, "receivers": receivers, "max_alerts": max_alerts}
+        self._settings = {"routes": routes, "receivers": receivers}
         self.cluster = Cluster([tocsin, "node", *flags], directory, nodes)
         self.web = [node.address.port for node in self.cluster.nodes]
         self.lb = self.cluster.balancer_address.port

@@ -195,7 +195,7 @@ fn no_library_is_named_and_not_used() {
         "tests/kit",
     ] {
         let mut code = String::new();
-        for directory in ["src", "tests", "benches", "examples"] {
+        for directory in ["src", "tests", "examples"] {
             // The root's tests belong to the root, not to what lies below.
             read_all(&root().join(manifest).join(directory), &mut code);
         }

@@ -359,7 +359,7 @@ const NAME_RECEIVERS: [&str; 4] = ["tests.rs", "testing.rs", "smtp.rs", "demo/mo
 fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
     let mut files = sources();
     files.retain(|file| {
-        let is_test = |part: &str| ["tests", "benches", "sim"].contains(&part);
+        let is_test = |part: &str| ["tests", "sim"].contains(&part);
         let mut parts = file.iter().filter_map(|part| part.to_str());
         !parts.any(is_test) && !NAME_RECEIVERS.iter().any(|name| file.ends_with(name))
     });
