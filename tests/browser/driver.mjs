@@ -1,5 +1,5 @@
 // The browser of the tests: the distribution's Chromium, headless, with a fresh profile.
-// Every request that would leave the servers under test is stopped and fails the test, and so does everything that a page
+// Every request that would leave the servers under test fails the test, and so does everything that a page
 // throws, writes to the console as an error, asks in a dialog, or that its Content-Security-Policy forbids.
 //
 // A test is a file beside this one: `await test(async (t) => { … })`. It is run as
@@ -65,11 +65,11 @@ class Tester {
     });
     const own = [given.base, ...servers].map((address) => new URL(address).origin);
     const wrong = [];
-    await context.route('**', (route) => {
-      const url = route.request().url();
-      if (/^(data|blob|about):/.test(url) || own.includes(new URL(url).origin)) return route.continue();
-      wrong.push(`request leaves the server: ${url}`);
-      return route.abort();
+    // The host resolver's rule stops requests to other hosts. A route would also turn off the cache.
+    context.on('request', (request) => {
+      const url = request.url();
+      const isOwn = /^(data|blob|about):/.test(url) || own.includes(new URL(url).origin);
+      if (!isOwn) wrong.push(`request leaves the server: ${url}`);
     });
     const page = await context.newPage();
     page.setDefaultTimeout(60_000);
