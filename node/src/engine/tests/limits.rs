@@ -125,7 +125,10 @@ async fn resends_cannot_outgrow_the_budget() {
 }
 
 /// How many alerts of a runaway the smallest budget admits under this root route.
-async fn capacity(route: &str, padding: usize) -> usize {
+async fn capacity(route: &str) -> usize {
+    // Long labels fill the budget with fewer alerts.
+    const PADDING: usize = 2_000;
+
     let receivers = "
 - {name: one, webhook_configs: [url: URL/a]}
 - {name: a, webhook_configs: [url: URL/a, url: URL/b]}
@@ -136,7 +139,7 @@ async fn capacity(route: &str, padding: usize) -> usize {
     let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
     let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
 
-    while post(&node, runaway(stored(&node)..stored(&node) + 100, padding)).await.is_empty() {
+    while post(&node, runaway(stored(&node)..stored(&node) + 100, PADDING)).await.is_empty() {
         assert!(stored(&node) < 1_000_000, "no alert is refused");
         memory_when_grouped(&world, &node).await;
     }
@@ -148,13 +151,13 @@ async fn an_alert_is_charged_for_its_routes_groups_and_integrations() {
     let fan_out = "routes: [{receiver: a, continue: true}, {receiver: b}]";
     let unused_fan_out = "routes: [{receiver: a, matchers: [x=y], continue: true}]";
 
-    let alone = capacity("group_by: ['...']", 200).await;
-    assert_eq!(capacity(&format!("group_by: ['...'], {unused_fan_out}"), 200).await, alone);
+    let alone = capacity("group_by: ['...']").await;
+    assert_eq!(capacity(&format!("group_by: ['...'], {unused_fan_out}")).await, alone);
 
-    let fanned_out = capacity(&format!("group_by: ['...'], {fan_out}"), 200).await;
+    let fanned_out = capacity(&format!("group_by: ['...'], {fan_out}")).await;
     assert!((alone / 4..alone / 2).contains(&fanned_out), "{fanned_out} against {alone}");
 
-    let together = capacity(&format!("group_by: [alertname], {fan_out}"), 200).await;
+    let together = capacity(&format!("group_by: [alertname], {fan_out}")).await;
     assert!(together > fanned_out * 3 / 2, "{together} against {fanned_out}");
 }
 
@@ -314,7 +317,10 @@ async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn resolved_alerts_that_fire_again_stay_within_the_budget_level_2() {
+async fn resolved_alerts_that_fire_again_stay_within_the_budget() {
+    // With such labels, the budget holds the records of all waves, but not their groups.
+    const PADDING: usize = 6_000;
+
     let world = World::new().await;
     world.configure(&CONFIG.replace("receiver: nobody,", "receiver: hook, group_by: ['...'],"));
     let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
@@ -326,7 +332,7 @@ async fn resolved_alerts_that_fire_again_stay_within_the_budget_level_2() {
     };
 
     for wave in 0..6 {
-        let alerts = runaway(wave * 1000..(wave + 1) * 1000, 500);
+        let alerts = runaway(wave * 100..(wave + 1) * 100, PADDING);
         post(&node, alerts.clone()).await;
         memory_when_grouped(&world, &node).await;
 
@@ -334,7 +340,7 @@ async fn resolved_alerts_that_fire_again_stay_within_the_budget_level_2() {
         world.run(&[&node], hms(0, 2 * (u64::try_from(wave).unwrap() + 1), 0)).await;
     }
 
-    assert!(post(&node, runaway(0..6000, 500)).await.contains("--memory.limit"));
+    assert!(post(&node, runaway(0..600, PADDING)).await.contains("--memory.limit"));
     let usage = memory_when_grouped(&world, &node).await;
     assert!(usage.used <= usage.max, "{usage:?}");
 }

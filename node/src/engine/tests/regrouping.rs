@@ -4,7 +4,9 @@ use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::{ApiVersion, LimitKind, ReloadError};
 use crate::options::Options;
 
-const STORM: usize = 2_000;
+/// A group for each of so many alerts with such a label exceeds the smallest budget.
+const STORM: usize = 400;
+const LABEL_BYTES: usize = 12_000;
 
 const CONFIG: &str = "
 route:
@@ -15,14 +17,15 @@ route:
 receivers: [{name: nobody}, {name: hook, webhook_configs: [url: URL/a]}]
 ";
 const ORDINARY: &str = "{matchers: [team=db], receiver: hook}";
-const REGROUPING: &str = "{matchers: [alertname=Storm], receiver: hook, group_by: ['...']}";
+const REGROUPING: &str =
+    "{matchers: [alertname=Storm], receiver: hook, group_by: ['...'], group_interval: 30m}";
 
 fn options(world: &World) -> Options {
     Options { memory: "64MiB".parse().unwrap(), ..world.options() }
 }
 
 fn storm() -> impl Iterator<Item = String> {
-    (0..STORM).map(|at| format!("Storm/{at}{}", "x".repeat(4_000)))
+    (0..STORM).map(|at| format!("Storm/{at}{}", "x".repeat(LABEL_BYTES)))
 }
 
 async fn node_in_a_storm() -> (World, TestNode) {
@@ -109,12 +112,14 @@ async fn a_storm_of_many_small_consumers_waits_too() {
     world.configure(&config(""));
 
     let large = world.node_on_disk("one").await;
-    let alerts = (0..).zip(storm()).map(|(at, one)| input(&format!("R{}{one}", at % 200), epoch()));
+    // Each of 200 consumers has ten alerts, which are more than the groups that it always keeps.
+    let alert = |at| input(&format!("R{}/{at}{}", at % 200, "x".repeat(4_000)), epoch());
+    let alerts = (0..2_000).map(alert);
     large.handle.post_alerts(ApiVersion::V2, alerts.collect()).await;
     large.stop().await;
 
     world.configure(&config("'...'"));
     let node = world.node_on_disk_with("one", options(&world)).await;
     world.until(&[&node], |node| groups(node) > 0).await;
-    assert!((STORM / 2..STORM * 9 / 10).contains(&groups(&node)), "{}", groups(&node));
+    assert!((1_000..1_800).contains(&groups(&node)), "{}", groups(&node));
 }
