@@ -270,7 +270,8 @@ async function everyForm(t) {
   const alerts = [['Down', 'a'], ['Down', 'b'], ['Watchdog', 'c']];
   await post(base, alerts.map(([alertname, instance]) => ({ labels: { alertname, instance }, endsAt: '2099-01-01T00:00:00Z' })));
 
-  for (const forms of [silenceForms, acknowledgementForms, otherForms]) {
+  const all = [silenceForms, acknowledgementForms, otherForms];
+  for (const forms of given.onlyAcknowledgements ? [acknowledgementForms] : all) {
     const page = await t.page({ zone: 'Asia/Tokyo' });
     await forms(page, user(page));
     await t.close(page);

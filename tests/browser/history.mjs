@@ -1,4 +1,5 @@
-// A night with five short outages, and then a storm. With `into`, pictures of the pages go there.
+// A night with five short outages, and then a storm of `storm` alerts, at least 404.
+// With `into`, pictures of the pages go there.
 import { assert, eventually, given, test, violations } from './driver.mjs';
 import { post } from './seed.mjs';
 
@@ -91,7 +92,7 @@ await test(async (t) => {
   await assertOnFirstScreen(phone, ['.description', '.since', 'a:text-is("Runbook")', '#save button']);
   await look(phone, 'phone-message');
 
-  const storm = Array.from({ length: 2000 }, (_, number) => alert(STORM[number % 4], number, ago(0)));
+  const storm = Array.from({ length: given.storm }, (_, number) => alert(STORM[number % 4], number, ago(0)));
   await play(storm, true);
 
   const page = await t.page();

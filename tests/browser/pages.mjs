@@ -1,6 +1,6 @@
 // Every page in both themes, at three widths: nothing wider than the window, at the narrow and the wide one no
 // violation of WCAG 2.2 AA, and the same pages without JavaScript; hostile labels, too.
-import { assert, given, passes, test, violations } from './driver.mjs';
+import { assert, given, test, violations } from './driver.mjs';
 import { hostile, post } from './seed.mjs';
 
 const { base } = given;
@@ -23,10 +23,14 @@ await test(async (t) => {
   ];
   const found = [];
   const both = ['light', 'dark'];
-  const views = [[1440, ['light']], [1440, ['dark']], [768, both], [320, both]];
-  for (const [width, themes] of passes(views)) {
+  // Between them, these pages have most of the components.
+  const sample = [paths[2], `alerts/${slow.fingerprint}`, 'silences/new', 'history', 'status'];
+  const views = given.repeats
+    ? [[1440, ['dark'], paths], [768, both, paths], [320, both, paths]]
+    : [[1440, ['light'], paths], [320, ['dark'], sample]];
+  for (const [width, themes, viewed] of views) {
     const page = await t.page({ width });
-    for (const path of paths) {
+    for (const path of viewed) {
       await page.goto(`${base}/${path}`);
       for (const theme of themes) {
         await page.emulateMedia({ colorScheme: theme });
@@ -42,13 +46,14 @@ await test(async (t) => {
   assert.deepEqual([...new Set(found)], []);
   if (given.repeats) return;
 
-  const bare = await t.page({ script: false });
+  const bare = await t.page({ script: false, width: 320 });
   for (const path of paths) {
     const answer = await bare.goto(`${base}/${path}`);
     assert.match(answer.headers()['content-security-policy'], /default-src 'none'.*frame-ancestors 'self'/);
     assert.equal(await bare.locator('h1').count(), 1, path);
     const odd = await bare.locator('a[href^="javascript:" i], [style], [onerror], main script, main img').count();
     assert.equal(odd, 0, path);
+    assert.ok(await bare.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${path} fits`);
   }
   await t.close(bare, /status of 404/);
   console.log(`${paths.length} pages looked at`);

@@ -1,6 +1,6 @@
 // The balancer's page: at a glance, in both themes, on a phone, with the keyboard, without JavaScript; changes with and without
 // the right to them; it comes anew by itself. And what a browser sees when no server is left.
-import { assert, eventually, given, passes, test, violations } from './driver.mjs';
+import { assert, eventually, given, test, violations } from './driver.mjs';
 
 const { base, front, token } = given;
 const stats = `${base}/stats`;
@@ -40,7 +40,7 @@ async function flaws(page) {
 await test(async (t) => {
   const found = [];
   const views = [1400, 768, 320].flatMap((width) => [['light', width], ['dark', width]]);
-  for (const [theme, width] of passes(views)) {
+  for (const [theme, width] of views) {
     const looking = await t.page({ theme, width });
     const look = async (path) => {
       await looking.goto(`${stats};norefresh${path}`);
@@ -56,7 +56,6 @@ await test(async (t) => {
     await t.close(looking);
   }
   assert.deepEqual([...new Set(found)], []);
-  if (given.repeats) return;
 
   // At a glance, without JavaScript.
   const page = await t.page({ script: false });

@@ -1,10 +1,10 @@
 // A storm: its cause is on the first screen, nothing moves under the pointer, and a silence covers what its button says.
-// With `shift`, that shift acknowledges or takes over the 2,000 alerts that tests/e2e/cluster/on_call.rs has posted.
+// With `shift`, that shift acknowledges or takes over the `count` alerts that tests/e2e/cluster/on_call.rs has posted.
 // With `into`, pictures of what people see go there.
 import { assert, eventually, given, passes, test, violations } from './driver.mjs';
 import { expire, post, storm } from './seed.mjs';
 
-const { base, into } = given;
+const { base, count: stormSize, into } = given;
 const api = async (path) => (await fetch(`${base}/api/v2/${path}`)).json();
 const group = (page, name) => page.locator(`.group:has(h2:text-is("${name}"))`);
 const look = async (page, name) => into && page.screenshot({ path: `${into}/${name}.png` });
@@ -182,10 +182,10 @@ async function startShift(t) {
     await page.locator('[name=creator]:focus').waitFor();
     await page.keyboard.type(name);
     await click('.save button');
-    await sees('done', `.owner:has-text("${name} 2000")`);
+    await sees('done', `.owner:has-text("${name} ${stormSize}")`);
 
     const owners = (await api('acknowledgements')).map(({ createdBy }) => createdBy);
-    assert.deepEqual([owners.length, ...new Set(owners)], [2000, name]);
+    assert.deepEqual([owners.length, ...new Set(owners)], [stormSize, name]);
   };
   return { page, click, sees, signs };
 }
@@ -201,9 +201,9 @@ async function nightShiftAcknowledges(t) {
 
   await click(':is(.all-share, .overview) .chip:has-text("zone=fra2")');
   await sees('names', '.chosen:has-text("fra2")');
-  await click('button:has-text("Acknowledge all 2000")');
-  await sees('form', 'h1:has-text("Acknowledge these 2000 alerts?")');
-  assert.match(await page.locator('#alerts').innerText(), /402\s×\sHostDown/);
+  await click(`button:has-text("Acknowledge all ${stormSize}")`);
+  await sees('form', `h1:has-text("Acknowledge these ${stormSize} alerts?")`);
+  assert.match(await page.locator('#alerts').innerText(), new RegExp(`${stormSize / 5}\\s×\\sHostDown`));
   await signs('nina');
   assert.equal(await page.locator('.escalates').count(), 0);
   await t.close(page);
@@ -212,7 +212,7 @@ async function nightShiftAcknowledges(t) {
 async function dayShiftTakesOver(t) {
   const { page, click, sees, signs } = await startShift(t);
   await click('.owner:has-text("nina") button');
-  await sees('form', 'h1:has-text("Take over these 2000 alerts from nina?")');
+  await sees('form', `h1:has-text("Take over these ${stormSize} alerts from nina?")`);
   await signs('omar');
 
   await page.goto(`${base}/acknowledgements`);

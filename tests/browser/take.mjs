@@ -46,7 +46,7 @@ await test(async (t) => {
   if (!given.repeats) await withoutJavaScript(t);
 
   const [disk] = night();
-  const views = [['light', 360], ['dark', 360], ['light', 1280], ['dark', 1280]];
+  const views = [['dark', 360], ['light', 360], ['light', 1280], ['dark', 1280]];
   for (const [theme, width] of passes(views)) {
     const cluster = `${theme}-${width}`;
     const fires = (labels) => ({ ...disk, labels: { ...disk.labels, cluster, ...labels } });

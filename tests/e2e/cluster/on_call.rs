@@ -129,19 +129,29 @@ fn alerts_of(messages: &[Told]) -> impl Iterator<Item = &Value> {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "end-to-end tests live in real time")]
+fn a_small_storm_escalates_and_is_acknowledged_and_handed_over_in_three_clicks() {
+    hand_over_storm(150, &[390]);
+}
+
+#[test]
 fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clicks_level_2() {
+    hand_over_storm(2_010, &[1366, 390]);
+}
+
+/// The number of alerts must be a multiple of 15, so that all groups have the same size.
+#[expect(clippy::disallowed_methods, reason = "end-to-end tests live in real time")]
+fn hand_over_storm(alerts: usize, widths: &[u32]) {
     let team = Sink::start();
     let lead = Sink::start();
     let config = ESCALATING.replace("TEAM", &team.url()).replace("LEAD", &lead.url());
     let flags = ["--notify.escalation-receiver=lead", "--notify.escalation-receiver=director"];
     let topology = Topology::start(&config, &flags, "2s");
 
-    for width in [1366, 390] {
+    for width in widths {
         let began = Instant::now();
         let before = [team.count(), lead.count()];
         if before == [0, 0] {
-            let storm = Vec::from_iter((0..2000).map(|number| storm_alert("fra2", number)));
+            let storm = Vec::from_iter((0..alerts).map(|number| storm_alert("fra2", number)));
             storm.chunks(100).for_each(|wave| topology.post(&json!(wave)));
         } else {
             let path = "/api/v2/acknowledgements?owner=omar";
@@ -149,9 +159,9 @@ fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clic
             assert_eq!(answer.expect("it answers").status, 200);
         }
 
-        wait_for_zone(&team, before[0], "fra2", 2000);
+        wait_for_zone(&team, before[0], "fra2", alerts);
         let mut messages = HashMap::<String, u64>::new();
-        for message in wait_for_zone(&lead, before[1], "fra2", 803) {
+        for message in wait_for_zone(&lead, before[1], "fra2", alerts / 15 * 6) {
             *messages.entry(message.group_key().to_owned()).or_default() += 1;
         }
         let allowed = began.elapsed().as_secs() / GROUP_INTERVAL_SECONDS + 1;
@@ -160,9 +170,15 @@ fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clic
 
         let into = std::env::var("PAGE_PICTURES").ok();
         let base = address(topology.port);
-        browse("storm", &json!({"base": base, "width": width, "shift": "night", "into": into}));
+        let work = |shift| {
+            let given = json!({
+                "base": base, "count": alerts, "width": width, "shift": shift, "into": into,
+            });
+            browse("storm", &given);
+        };
+        work("night");
         let before = [team.count(), lead.count()];
-        browse("storm", &json!({"base": base, "width": width, "shift": "day", "into": into}));
+        work("day");
 
         // A new alert in every group proves that all groups have flushed since the handover.
         let zone = format!("ams{width}");

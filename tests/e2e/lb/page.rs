@@ -25,15 +25,6 @@ fn printed_token(flag: &str, path: &Path) -> Result<String, String> {
 
 #[test]
 fn the_page_is_for_everyone_and_changes_need_the_token() {
-    browse_page(false);
-}
-
-#[test]
-fn the_page_fits_the_other_themes_and_widths_level_2() {
-    browse_page(true);
-}
-
-fn browse_page(repeats: bool) {
     let directory = TempDir::new().expect("a temporary directory");
     let (file, socket) = (directory.path().join("lb.yml"), directory.path().join("lb.sock"));
     let (sinks, port, stats) = ([Sink::start(), Sink::start()], free_port(), free_port());
@@ -62,7 +53,7 @@ fn browse_page(repeats: bool) {
     assert_eq!(printed_token("--admin.socket", &socket).as_ref(), Ok(&token));
     let [base, front] = [stats, port].map(|port| format!("http://127.0.0.1:{port}"));
     let token = token.trim_end();
-    browse("stats", &json!({"base": base, "front": front, "token": token, "repeats": repeats}));
+    browse("stats", &json!({"base": base, "front": front, "token": token}));
 }
 
 #[test]

@@ -1,7 +1,6 @@
-//! Three nodes in small containers, through two weeks of pod churn, a storm and restarts.
+//! Three nodes in small containers, through days of pod churn, a storm and restarts.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -17,17 +16,42 @@ const MINUTE: i64 = 60;
 const DAY: i64 = 24 * 60 * MINUTE;
 
 const CONTAINER_KIB: usize = 128 << 10;
-/// What a node derives from that container.
-const MEMORY_LIMIT: &str = "--memory.limit=102MiB";
-
-const PODS_PER_DAY: usize = 150;
-const SILENCED_PER_DAY: usize = 25;
-const HOSTS: usize = 300;
 /// More than the alerts' share holds.
 const STORM_MAX: usize = 35_000;
 
+/// The budget of each node, and the pods that fail each day. A sixth of the pods is silenced.
+#[derive(Clone, Copy)]
+struct Scale {
+    memory_limit: &'static str,
+    pods_per_day: usize,
+    /// With a long label, a few days of pods fill the shares of past groups and history.
+    label_bytes: usize,
+}
+
+/// The budget that a node derives from its container.
+const CONTAINER: Scale =
+    Scale { memory_limit: "--memory.limit=102MiB", pods_per_day: 150, label_bytes: 12_000 };
+const SMALLEST: Scale =
+    Scale { memory_limit: "--memory.limit=64MiB", pods_per_day: 18, label_bytes: 96_000 };
+
+impl Scale {
+    fn pods_of(self, day: usize) -> Vec<Value> {
+        let pod = |number: usize| {
+            json!({
+                "alertname": format!("Rule{}", number % 200),
+                "instance": format!("cart-{number}"),
+                "namespace": if number.is_multiple_of(6) { "test" } else { "shop" },
+                "trace": format!("{number:08}").repeat(self.label_bytes / 8),
+            })
+        };
+
+        (day * self.pods_per_day..(day + 1) * self.pods_per_day).map(pod).collect()
+    }
+}
+
 /// A cluster whose clock the test moves.
 struct Site {
+    scale: Scale,
     nodes: [Node; 3],
     pager: Server,
     clock: TempDir,
@@ -35,7 +59,7 @@ struct Site {
 }
 
 impl Site {
-    fn start() -> Self {
+    fn start(scale: Scale) -> Self {
         let pager = Server::start([Reply::text(200, "")]);
         let hook = |path| json!([{"url": pager.url(path), "max_alerts": 1}]);
         let storm = json!({
@@ -63,7 +87,7 @@ impl Site {
         std::fs::write(clock.path().join("offset"), "+0").expect("writable");
         let nodes = node::cluster(&[("alertmanager.yml", &config.to_string())], |command| {
             command
-                .args([MEMORY_LIMIT, "--dispatch.maintenance-interval=1s"])
+                .args([scale.memory_limit, "--dispatch.maintenance-interval=1s"])
                 .args(["--storage.sync=off", "--log.level=error"])
                 .env("LD_PRELOAD", libfaketime())
                 .env("DONT_FAKE_MONOTONIC", "1")
@@ -71,7 +95,7 @@ impl Site {
                 .env("FAKETIME_TIMESTAMP_FILE", clock.path().join("offset"))
         });
 
-        Self { nodes, pager, clock, offset_seconds: 0 }
+        Self { scale, nodes, pager, clock, offset_seconds: 0 }
     }
 
     fn time(&self, seconds_from_now: i64) -> String {
@@ -160,6 +184,26 @@ impl Site {
         assert_eq!(self.instances("resolved", first), self.instances("firing", first));
     }
 
+    /// New pods fail and recover, and a day passes.
+    fn run_day(&mut self, day: usize, does_pager_fail: bool) {
+        self.silence(&self.nodes[0], "namespace", "test");
+        let pods = self.scale.pods_of(day);
+        self.run_outage(&pods, pods.len() / 6 * 5, does_pager_fail);
+
+        self.jump(DAY);
+        self.wait_gauge("tocsin_alerts_stored", 0);
+    }
+
+    /// Whatever the past has left behind, a new outage is paged and recorded whole.
+    fn check_new_outage(&mut self, hosts: usize) {
+        let host = |host| json!({"alertname": "HostDown", "instance": format!("{host}")});
+        self.run_outage(&Vec::from_iter((0..hosts).map(host)), hosts, false);
+        self.check_memory();
+
+        let path = "/api/v2/history/alerts?filter=alertname=HostDown&limit=1000";
+        assert_eq!(self.nodes[2].json(path).as_array().map(Vec::len), Some(hosts));
+    }
+
     /// Fills the alerts' share, and lets people look at the storm and acknowledge it.
     fn run_storm(&self) -> Vec<Value> {
         let storm = Vec::from_iter((0..STORM_MAX).map(storm_alert));
@@ -214,20 +258,6 @@ impl Site {
     }
 }
 
-/// With a long label, a few hundred pods fill the shares of past groups and history.
-fn pods(numbers: Range<usize>) -> Vec<Value> {
-    let pod = |number: usize| {
-        json!({
-            "alertname": format!("Rule{}", number % 200),
-            "instance": format!("cart-{number}"),
-            "namespace": if number % PODS_PER_DAY < SILENCED_PER_DAY { "test" } else { "shop" },
-            "trace": format!("{number:08}").repeat(1500),
-        })
-    };
-
-    numbers.map(pod).collect()
-}
-
 fn storm_alert(number: usize) -> Value {
     json!({
         "alertname": "Storm",
@@ -238,16 +268,29 @@ fn storm_alert(number: usize) -> Value {
 }
 
 #[test]
+fn three_small_nodes_evict_three_days_of_churn_and_outlive_a_restart() {
+    let mut site = Site::start(SMALLEST);
+
+    for day in 0..3 {
+        site.run_day(day, day == 1);
+    }
+    site.restart(0);
+
+    let in_history = |node: &Node, pod: usize| {
+        node.json(&format!("/api/v2/history/alerts?filter=instance=cart-{pod}")) != json!([])
+    };
+    node::until(&site.nodes, "only the oldest pods are evicted", |node| {
+        !in_history(node, 1) && in_history(node, 3 * SMALLEST.pods_per_day - 1)
+    });
+    site.check_new_outage(20);
+}
+
+#[test]
 fn three_small_nodes_outlive_two_weeks_of_churn_a_storm_and_restarts_level_2() {
-    let mut site = Site::start();
+    let mut site = Site::start(CONTAINER);
 
     for day in 0..14 {
-        site.silence(&site.nodes[0], "namespace", "test");
-        let pods = pods(day * PODS_PER_DAY..(day + 1) * PODS_PER_DAY);
-        site.run_outage(&pods, PODS_PER_DAY - SILENCED_PER_DAY, day == 3);
-
-        site.jump(DAY);
-        site.wait_gauge("tocsin_alerts_stored", 0);
+        site.run_day(day, day == 3);
         if day % 5 == 4 {
             site.restart(day / 5);
         }
@@ -260,10 +303,5 @@ fn three_small_nodes_outlive_two_weeks_of_churn_a_storm_and_restarts_level_2() {
     site.wait_gauge("alertmanager_dispatcher_aggregation_groups", 0);
     site.wait_gauge("tocsin_alerts_stored", 0);
 
-    let host = |host| json!({"alertname": "HostDown", "instance": format!("{host}")});
-    site.run_outage(&Vec::from_iter((0..HOSTS).map(host)), HOSTS, false);
-    site.check_memory();
-
-    let history = site.nodes[2].json("/api/v2/history/alerts?filter=alertname=HostDown&limit=1000");
-    assert_eq!(history.as_array().map(Vec::len), Some(HOSTS));
+    site.check_new_outage(300);
 }

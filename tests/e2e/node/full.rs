@@ -1,4 +1,4 @@
-//! A node of 128 MiB whose shares are all full still serves every route in little memory.
+//! A small node whose shares are all full still serves every route in little memory.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -10,10 +10,44 @@ use crate::harness::node::Node;
 use crate::harness::{eventually, from_now, http};
 
 const PATIENCE: Duration = Duration::from_secs(180);
-const BATCH: usize = 500;
+const BATCH: usize = 250;
 const CONTAINER_MIB: usize = 128;
-/// What one request may add to the node's memory.
-const REQUEST_MAX_MIB: usize = 32;
+
+/// How a node is filled.
+struct Scale {
+    limits: &'static [&'static str],
+    past_groups: usize,
+    hanging_groups: usize,
+    regex_silences_min: usize,
+    /// The lengths of each alert's label `image` and of its annotation `description`.
+    image_bytes: usize,
+    description_bytes: usize,
+    /// What one request may add to the node's memory.
+    request_max_mib: usize,
+}
+
+/// The budget that a node derives from a container of 128 MiB, filled with ordinary alerts.
+const CONTAINER: Scale = Scale {
+    limits: &["--memory.limit=102MiB"],
+    past_groups: 4_000,
+    hanging_groups: 1_500,
+    regex_silences_min: 500,
+    image_bytes: 0,
+    description_bytes: 0,
+    request_max_mib: 32,
+};
+
+/// Few alerts with long texts fill the smallest budget. Their texts take 17 MiB, so a request that
+/// copies all alerts still exceeds its bound.
+const SMALLEST: Scale = Scale {
+    limits: &["--memory.limit=64MiB", "--alerts.max-alerts=2500"],
+    past_groups: 100,
+    hanging_groups: 50,
+    regex_silences_min: 300,
+    image_bytes: 2_000,
+    description_bytes: 6_000,
+    request_max_mib: 14,
+};
 
 /// The source of the route tables, so that a new route needs no change here.
 const TABLES: [&str; 2] =
@@ -48,6 +82,7 @@ fn routes() -> Vec<Route> {
 }
 
 struct FullNode {
+    scale: Scale,
     node: Node,
     /// What the variables of paths stand for: an alert, a silence and a message.
     names: Vec<String>,
@@ -56,20 +91,20 @@ struct FullNode {
 }
 
 impl FullNode {
-    fn start() -> Self {
+    fn start(scale: Scale) -> Self {
         let healthy = Server::start([Reply::text(200, "")]);
         let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
         let mut node = Node::solo(&[("alertmanager.yml", &config(&healthy, &silent))]);
-        node.command.args(["--memory.limit=102MiB", "--storage.sync=off", "--log.level=error"]);
+        node.command.args(scale.limits).args(["--storage.sync=off", "--log.level=error"]);
         node.command.args(["--dispatch.maintenance-interval=1s", "--notify.style=readable"]);
         node.command.arg("--web.external-url=http://alerts.example");
         node.start();
         node.wait_ready();
 
-        let mut full = Self { node, names: Vec::new(), healthy, _silent: silent };
+        let mut full = Self { scale, node, names: Vec::new(), healthy, _silent: silent };
         full.add_past_groups();
         full.fill_silences();
-        full.post(0..1_500, "Hanging", 3600);
+        full.post(0..full.scale.hanging_groups, "Hanging", 3600);
         full.fill_alerts();
         full.use_up_silences();
         full
@@ -81,10 +116,13 @@ impl FullNode {
                 "alertname": name,
                 "namespace": format!("team-{}", number % 40),
                 "pod": format!("cart-7c9f6d5b8-{number:08}"),
+                "image": format!("{number:08}").repeat(self.scale.image_bytes / 8),
                 "severity": if number.is_multiple_of(100) { "critical" } else { "warning" },
             });
-            let ends_at = from_now(ends_in_seconds);
-            json!({"labels": labels, "annotations": {"summary": "Not ready"}, "endsAt": ends_at})
+            let description = "x".repeat(self.scale.description_bytes);
+            let annotations = json!({"summary": "Not ready", "description": description});
+
+            json!({"labels": labels, "annotations": annotations, "endsAt": from_now(ends_in_seconds)})
         };
 
         Vec::from_iter(numbers).chunks(BATCH).all(|batch| {
@@ -93,10 +131,10 @@ impl FullNode {
     }
 
     fn add_past_groups(&self) {
-        const GROUPS: usize = 4_000;
+        let groups = self.scale.past_groups;
 
-        for (ends_in_seconds, messages) in [(3600, GROUPS), (-1, 2 * GROUPS)] {
-            assert!(self.post(0..GROUPS, "Past", ends_in_seconds));
+        for (ends_in_seconds, messages) in [(3600, groups), (-1, 2 * groups)] {
+            assert!(self.post(0..groups, "Past", ends_in_seconds));
             eventually("the groups are notified", PATIENCE, || {
                 (self.healthy.count() >= messages).then_some(())
             });
@@ -129,11 +167,13 @@ impl FullNode {
             self.node.get("/api/v2/status/health").contains("history_full").then_some(())
         });
 
-        let alerts = self.node.json("/api/v2/alerts?filter=pod%3Dcart-7c9f6d5b8-00003000");
+        let path = "/api/v2/alerts?filter=pod%3Dcart-7c9f6d5b8-00000300&filter=alertname%3DStorm";
+        let alerts = self.node.json(path);
         self.names.extend(alerts[0]["fingerprint"].as_str().map(str::to_owned));
 
         let link = eventually("the storm is notified", PATIENCE, || {
-            let messages = self.healthy.seen_since(8_000).into_iter().map(|one| one.json());
+            let requests = self.healthy.seen_since(2 * self.scale.past_groups);
+            let messages = requests.into_iter().map(|one| one.json());
             messages.map(|message| message.to_string()).find(|text| text.contains("/ack/"))
         });
         let (_, message) = link.split_once("/ack/").expect("a link");
@@ -155,7 +195,8 @@ impl FullNode {
 
         let half = silence("cart-.*[0-4]".to_owned(), true).json();
         let regexes = (0..).map(|number| silence(format!(r"(db|web)-{number}-\d+\..*"), true));
-        assert!(regexes.take_while(|response| response.status == 200).count() > 500);
+        let accepted = regexes.take_while(|response| response.status == 200).count();
+        assert!(accepted > self.scale.regex_silences_min, "{accepted}");
         self.names.extend(half["silenceID"].as_str().map(str::to_owned));
     }
 
@@ -203,6 +244,7 @@ fn config(healthy: &Server, silent: &TcpListener) -> String {
             "matchers": [matcher],
             "receiver": receiver,
             "group_by": [group_by],
+            "group_wait": "0s",
             "group_interval": "20s",
         })
     };
@@ -211,7 +253,7 @@ fn config(healthy: &Server, silent: &TcpListener) -> String {
         "route": {
             "receiver": "chat",
             "group_by": ["namespace"],
-            "group_wait": "0s",
+            "group_wait": "10s",
             "group_interval": "1m",
             "routes": [route("Past", "pager", "pod"), route("Hanging", "hanging", "pod")],
         },
@@ -245,8 +287,17 @@ fn bodies(method: &str, path: &str) -> Vec<(&'static str, String)> {
 }
 
 #[test]
+fn no_request_takes_much_memory_of_the_smallest_full_node() {
+    check_every_request(SMALLEST);
+}
+
+#[test]
 fn no_request_takes_much_memory_of_a_full_node_level_2() {
-    let full = FullNode::start();
+    check_every_request(CONTAINER);
+}
+
+fn check_every_request(scale: Scale) {
+    let full = FullNode::start(scale);
     let mut routes = routes();
     assert!(routes.len() > 60, "the tables are read: {routes:?}");
 
@@ -276,7 +327,7 @@ fn no_request_takes_much_memory_of_a_full_node_level_2() {
 
                 let line = format!("{method} {target} {body}: from {before} to {peak} MiB");
                 println!("{line}");
-                if peak > CONTAINER_MIB.min(before + REQUEST_MAX_MIB) {
+                if peak > CONTAINER_MIB.min(before + full.scale.request_max_mib) {
                     excesses.push(line);
                 }
             }

@@ -164,12 +164,22 @@ receivers:
 }
 
 #[test]
+fn a_night_is_found_after_a_small_storm() {
+    browse_night_after_storm(404);
+}
+
+#[test]
 fn a_night_is_found_after_a_storm_level_2() {
+    browse_night_after_storm(2_000);
+}
+
+fn browse_night_after_storm(alerts: usize) {
     let slack = Server::start([Reply::text(200, "ok")]);
     let node = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);
 
     let into = std::env::var("PAGE_PICTURES").ok();
-    browse("history", &json!({"base": format!("http://127.0.0.1:{}", node.port), "into": into}));
+    let base = format!("http://127.0.0.1:{}", node.port);
+    browse("history", &json!({"base": base, "storm": alerts, "into": into}));
 }
 
 #[test]

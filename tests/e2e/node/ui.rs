@@ -434,19 +434,26 @@ fn silence_form_previews_its_scopes_against_the_history() {
 
 #[test]
 fn every_form_works_by_mouse() {
-    browse_forms("mouse");
+    browse_forms(json!({"device": "mouse"}));
+}
+
+#[test]
+fn acknowledgements_work_by_keyboard() {
+    browse_forms(json!({"device": "keyboard", "onlyAcknowledgements": true}));
 }
 
 #[test]
 fn every_form_works_by_keyboard_level_2() {
-    browse_forms("keyboard");
+    browse_forms(json!({"device": "keyboard"}));
 }
 
-fn browse_forms(device: &str) {
+fn browse_forms(mut given: serde_json::Value) {
     let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];
     let sink = Sink::start();
     let node = start_with(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
-    browse("form", &json!({"base": address(node.port), "device": device}));
+
+    given["base"] = address(node.port).into();
+    browse("form", &given);
 }
 
 #[test]

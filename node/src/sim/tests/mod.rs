@@ -51,6 +51,10 @@ fn plain(nodes: usize, alerts: usize, during: &[Range<Ms>], expires: bool) -> Sc
     }
 }
 
+fn is_small(scenario: &Scenario) -> bool {
+    scenario.alerts.len() < 12 && scenario.nodes().len() <= 3 && scenario.length < 12 * MINUTE
+}
+
 fn seconds(from: Ms, to: Ms) -> Range<Ms> {
     from * SECOND..to * SECOND
 }

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use super::is_small;
 use crate::sim::check::{Breach, Violation, check};
 use crate::sim::config::Config;
 use crate::sim::generate::{lossless_scenario, scenario};
@@ -84,21 +85,24 @@ enum Edit {
 }
 
 #[test]
+fn the_checker_objects_to_each_kind_of_damage() {
+    let mut traces = Traces::new();
+    let is_simplest = |faults| matches!(faults, Faults::None | Faults::Receiver);
+
+    for (damage, faults, _) in RECORD.into_iter().filter(|(_, faults, _)| is_simplest(*faults)) {
+        let mut outcomes = samples(damage, faults, &mut traces).flatten();
+        assert!(outcomes.any(|outcome| outcome.is_some()), "{damage:?} goes unnoticed");
+    }
+}
+
+#[test]
 #[expect(clippy::print_stdout, reason = "the rates are read when the record is renewed")]
 fn the_checker_objects_to_damaged_traces_at_the_recorded_rates_level_2() {
-    let mut traces = BTreeMap::new();
+    let mut traces = Traces::new();
     let mut shortfalls = Vec::new();
 
     for (damage, faults, record) in RECORD {
-        let generate = if damage.needs_lost_posts() { scenario } else { lossless_scenario };
-        let scenarios = (0..).map(generate).filter(|one| is_small(one) && faults.are_in(one));
-        let samples = scenarios.filter(|one| damage.may_apply(one)).map(|scenario| {
-            let key = (scenario.seed, damage.needs_lost_posts());
-            let trace = traces.entry(key).or_insert_with(|| run(&scenario));
-            objections(damage, faults, &scenario, trace)
-        });
-        let outcomes =
-            Vec::from_iter(samples.filter(|one| !one.is_empty()).take(SCENARIOS).flatten());
+        let outcomes = Vec::from_iter(samples(damage, faults, &mut traces).flatten());
 
         let objected = outcomes.iter().flatten().count();
         let failed = outcomes.iter().flatten().filter(|fails_run| **fails_run).count();
@@ -112,8 +116,24 @@ fn the_checker_objects_to_damaged_traces_at_the_recorded_rates_level_2() {
     assert!(shortfalls.is_empty(), "{shortfalls:?}");
 }
 
-fn is_small(scenario: &Scenario) -> bool {
-    scenario.alerts.len() < 12 && scenario.nodes().len() <= 3 && scenario.length < 12 * MINUTE
+/// The runs so far, by their seed and by whether their scenario loses posts.
+type Traces = BTreeMap<(u64, bool), Trace>;
+
+/// The [`objections`] in each of the first scenarios that can be damaged in this way.
+fn samples(
+    damage: Damage,
+    faults: Faults,
+    traces: &mut Traces,
+) -> impl Iterator<Item = Vec<Option<bool>>> {
+    let generate = if damage.needs_lost_posts() { scenario } else { lossless_scenario };
+    let fits = move |one: &Scenario| is_small(one) && faults.are_in(one) && damage.may_apply(one);
+
+    let samples = (0..).map(generate).filter(fits).map(move |scenario| {
+        let key = (scenario.seed, damage.needs_lost_posts());
+        let trace = traces.entry(key).or_insert_with(|| run(&scenario));
+        objections(damage, faults, &scenario, trace)
+    });
+    samples.filter(|sample| !sample.is_empty()).take(SCENARIOS)
 }
 
 /// For each damaged place: `None` if the checker does not object, else whether the run fails.

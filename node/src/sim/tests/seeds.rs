@@ -6,7 +6,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tocsin_service::sim::seeds;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Replay;
+use super::{Replay, is_small};
 use crate::sim::check::{Breach, Verdict, check, report, wrong_answers};
 use crate::sim::generate::{base_scenario, lossless_scenario, scenario};
 use crate::sim::run::run;
@@ -18,6 +18,16 @@ const BUDGETS: [(Verdict, f64); 2] = [(Verdict::Timing, 0.005), (Verdict::Duplic
 #[test]
 fn random_scenarios_keep_the_promises_level_2() {
     check_all(seeds(32).map(scenario).collect());
+}
+
+#[test]
+fn small_random_scenarios_with_cluster_faults_keep_the_promises() {
+    check_all(small_clusters().filter(Scenario::has_cluster_faults).take(6).collect());
+}
+
+/// The scenarios with several nodes that an unoptimised build runs in about a second.
+fn small_clusters() -> impl Iterator<Item = Scenario> {
+    (0..).map(scenario).filter(|one| one.nodes().len() > 1 && is_small(one))
 }
 
 #[test]
@@ -138,6 +148,11 @@ fn a_retry_lists_no_moved_alert_that_its_group_has_adopted_since_the_flush() {
 }
 
 #[test]
+fn small_clusters_across_regions_keep_the_promises() {
+    check_all(small_clusters().take(2).map(Scenario::across_regions).collect());
+}
+
+#[test]
 fn clusters_across_regions_keep_the_promises_level_2() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
     check_all(clusters.map(Scenario::across_regions).collect());
@@ -201,15 +216,22 @@ fn allowance(share: f64, seeds: usize) -> f64 {
     (expected + 3.0 * expected.sqrt()).ceil()
 }
 
+/// In this seed, alerts have left several groups of one receiver.
+#[test]
+fn a_pinned_seed_replays_the_same_trace() {
+    check_replay(41_650_670);
+}
+
 #[test]
 fn a_seed_replays_the_same_trace_level_2() {
-    // In the last seed, alerts have left several groups of one receiver.
-    for seed in seeds(4).chain([41_650_670]) {
-        let _replay = Replay(seed);
-        let first = run(&scenario(seed));
-        let second = run(&scenario(seed));
+    seeds(4).for_each(check_replay);
+}
 
-        let difference = first.requests.iter().zip(&second.requests).find(|(a, b)| a != b);
-        assert!(first == second, "the traces differ: {difference:?}");
-    }
+fn check_replay(seed: u64) {
+    let _replay = Replay(seed);
+    let first = run(&scenario(seed));
+    let second = run(&scenario(seed));
+
+    let difference = first.requests.iter().zip(&second.requests).find(|(a, b)| a != b);
+    assert!(first == second, "the traces differ: {difference:?}");
 }

@@ -905,7 +905,17 @@ fn run_killed_halfway_is_rolled_back_by_the_next() {
 }
 
 #[test]
+fn run_killed_at_every_seventh_call_is_mended_by_the_next() {
+    check_killed_runs(7);
+}
+
+#[test]
 fn run_killed_anywhere_is_mended_by_the_next_level_2() {
+    check_killed_runs(1);
+}
+
+/// Kills a run at every `step`th call. An odd step tries both ways to recover.
+fn check_killed_runs(step: usize) {
     let config = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/etc/alertmanager.yml");
     let arguments = [&GUIDE[..], &["--config", config]].concat();
     let bare = |host: &Host| host.state().replace("ufw: \n", "");
@@ -914,7 +924,7 @@ fn run_killed_anywhere_is_mended_by_the_next_level_2() {
     whole.succeeds(&arguments);
     let (calls, wanted) = (whole.calls(), whole.state());
     assert!(calls > 20, "{calls} calls");
-    for call in 1..=calls {
+    for call in (1..=calls).step_by(step) {
         let host = Host::debian();
         let killed = host.run_killed_at(&arguments, Some(call));
         assert!(!killed.status.success(), "call {call}: {}", text(&killed));
