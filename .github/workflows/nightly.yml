@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        check: [seeds, fresh-seeds, twin, faults, deny, msrv]
+        check: [level-2, seeds, fresh-seeds, twin, faults, deny, msrv]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
