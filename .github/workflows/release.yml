@@ -35,12 +35,22 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
+  level-2:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: rust:1.100-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/nightly level-2
+
   hosts:
     needs: packages
     uses: ./.github/workflows/hosts.yml
 
   publish:
-    needs: [packages, ci, hosts]
+    needs: [packages, ci, level-2, hosts]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -65,7 +65,8 @@ class Tester {
     });
     const own = [given.base, ...servers].map((address) => new URL(address).origin);
     const wrong = [];
-    // The host resolver's rule stops requests to other hosts. A route would also turn off the cache.
+    // The host resolver's rule stops requests to other hosts, so watching is enough. Intercepting
+    // requests with `context.route` would turn off the cache, and make every page load slow.
     context.on('request', (request) => {
       const url = request.url();
       const isOwn = /^(data|blob|about):/.test(url) || own.includes(new URL(url).origin);
@@ -96,8 +97,13 @@ class Tester {
 /** Waits for the end of an action. A live update can show its result before the next page loads. */
 export const settled = (page) => page.locator('.shield').first().waitFor({ state: 'detached' });
 
-/** axe-core's violations of WCAG 2.2 AA on the page as it stands, as readable lines. */
-export async function violations(page) {
+const WCAG = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'];
+
+/** The only rule that a change of the theme alone can break. */
+export const CONTRAST = ['color-contrast'];
+
+/** axe-core's violations of WCAG 2.2 AA, or of some rules, on the page as it stands, as lines. */
+export async function violations(page, rules = WCAG) {
   await settled(page);
   if (!(await page.evaluate(() => 'axe' in globalThis))) {
     const { readFileSync } = await import('node:fs');
@@ -106,10 +112,10 @@ export async function violations(page) {
   }
 
   // Describing the elements that pass, and copying those descriptions, would take most of the time.
-  const found = await page.evaluate(async () => (await globalThis.axe.run(document, {
-    runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'],
-    resultTypes: ['violations'],
-  })).violations);
+  const found = await page.evaluate(async (runOnly) => {
+    const result = await globalThis.axe.run(document, { runOnly, resultTypes: ['violations'] });
+    return result.violations;
+  }, rules);
   return found.flatMap(({ id, help, nodes }) => nodes.map((node) => `${id}: ${help}: ${node.html.slice(0, 200)} ${node.any?.[0]?.message ?? ''}`));
 }
 

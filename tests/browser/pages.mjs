@@ -1,6 +1,6 @@
-// Every page in both themes, at three widths: nothing wider than the window, at the narrow and the wide one no
-// violation of WCAG 2.2 AA, and the same pages without JavaScript; hostile labels, too.
-import { assert, given, test, violations } from './driver.mjs';
+// No page is wider than the window or violates WCAG 2.2 AA, also with hostile labels, and every page
+// works without JavaScript. Level 1 checks one width in full, and level 2 repeats that for the rest.
+import { assert, CONTRAST, given, test, violations } from './driver.mjs';
 import { hostile, post } from './seed.mjs';
 
 const { base } = given;
@@ -22,23 +22,25 @@ await test(async (t) => {
     `silences/new?filter=${encodeURIComponent('{a=~"("}')}`,
   ];
   const found = [];
-  const both = ['light', 'dark'];
   // Between them, these pages have most of the components.
   const sample = [paths[2], `alerts/${slow.fingerprint}`, 'silences/new', 'history', 'status'];
+  const all = (page) => violations(page);
+  const contrast = (page) => violations(page, CONTRAST);
+  const none = () => [];
+
+  // Each view is a width, its pages, and the accessibility checks of each theme.
   const views = given.repeats
-    ? [[1440, ['dark'], paths], [768, both, paths], [320, both, paths]]
-    : [[1440, ['light'], paths], [320, ['dark'], sample]];
-  for (const [width, themes, viewed] of views) {
+    ? [[1440, paths, { dark: all }], [768, paths, { light: none, dark: none }], [320, paths, { light: all, dark: all }]]
+    : [[1440, paths, { light: all, dark: contrast }], [320, sample, { dark: all }]];
+  for (const [width, viewed, checks] of views) {
     const page = await t.page({ width });
     for (const path of viewed) {
       await page.goto(`${base}/${path}`);
-      for (const theme of themes) {
+      for (const [theme, check] of Object.entries(checks)) {
         await page.emulateMedia({ colorScheme: theme });
         const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
         if (wide > 0) found.push(`${theme} ${width} /${path}: ${wide} px wider than the window`);
-        if (width !== 768) {
-          for (const line of await violations(page)) found.push(`${theme} ${width} /${path}: ${line}`);
-        }
+        for (const line of await check(page)) found.push(`${theme} ${width} /${path}: ${line}`);
       }
     }
     await t.close(page, /status of 404/);

@@ -318,7 +318,8 @@ async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
 
 #[tokio::test(start_paused = true)]
 async fn resolved_alerts_that_fire_again_stay_within_the_budget() {
-    // With such labels, the budget holds the records of all waves, but not their groups.
+    // Labels of this size make the alerts of all waves fit into the budget while they are resolved,
+    // but not while they fire, because a firing alert also has a group.
     const PADDING: usize = 6_000;
 
     let world = World::new().await;

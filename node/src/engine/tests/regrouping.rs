@@ -4,7 +4,8 @@ use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::{ApiVersion, LimitKind, ReloadError};
 use crate::options::Options;
 
-/// A group for each of so many alerts with such a label exceeds the smallest budget.
+/// The storm's alerts fit into the smallest budget while they share one group. With a group for each
+/// of them they do not, because every group copies the long label.
 const STORM: usize = 400;
 const LABEL_BYTES: usize = 12_000;
 
@@ -17,6 +18,7 @@ route:
 receivers: [{name: nobody}, {name: hook, webhook_configs: [url: URL/a]}]
 ";
 const ORDINARY: &str = "{matchers: [team=db], receiver: hook}";
+/// Its long interval saves the tests from flushing hundreds of groups again and again.
 const REGROUPING: &str =
     "{matchers: [alertname=Storm], receiver: hook, group_by: ['...'], group_interval: 30m}";
 
@@ -112,7 +114,7 @@ async fn a_storm_of_many_small_consumers_waits_too() {
     world.configure(&config(""));
 
     let large = world.node_on_disk("one").await;
-    // Each of 200 consumers has ten alerts, which are more than the groups that it always keeps.
+    // A consumer always keeps a few groups. With ten alerts, each of these 200 needs more than that.
     let alert = |at| input(&format!("R{}/{at}{}", at % 200, "x".repeat(4_000)), epoch());
     let alerts = (0..2_000).map(alert);
     large.handle.post_alerts(ApiVersion::V2, alerts.collect()).await;

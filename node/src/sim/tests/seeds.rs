@@ -21,7 +21,7 @@ fn random_scenarios_keep_the_promises_level_2() {
 }
 
 #[test]
-fn small_random_scenarios_with_cluster_faults_keep_the_promises() {
+fn small_clusters_with_random_faults_keep_the_promises() {
     check_all(small_clusters().filter(Scenario::has_cluster_faults).take(6).collect());
 }
 
@@ -148,7 +148,7 @@ fn a_retry_lists_no_moved_alert_that_its_group_has_adopted_since_the_flush() {
 }
 
 #[test]
-fn small_clusters_across_regions_keep_the_promises() {
+fn small_clusters_with_distant_nodes_keep_the_promises() {
     check_all(small_clusters().take(2).map(Scenario::across_regions).collect());
 }
 

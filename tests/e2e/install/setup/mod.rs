@@ -914,7 +914,8 @@ fn run_killed_anywhere_is_mended_by_the_next_level_2() {
     check_killed_runs(1);
 }
 
-/// Kills a run at every `step`th call. An odd step tries both ways to recover.
+/// Kills a run at every `step`th call. The way to recover alternates from call to call, so `step`
+/// must be odd to try both ways.
 fn check_killed_runs(step: usize) {
     let config = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/etc/alertmanager.yml");
     let arguments = [&GUIDE[..], &["--config", config]].concat();
