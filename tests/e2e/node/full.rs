@@ -37,8 +37,8 @@ const CONTAINER: Scale = Scale {
     request_max_mib: 32,
 };
 
-/// Few alerts with long texts fill the smallest budget. Their texts take 17 MiB, so a request that
-/// copies all alerts still exceeds its bound.
+/// The smallest budget, with as many long alerts as its limit allows. Their texts take 17 MiB, so a
+/// request that copies them exceeds its bound.
 const SMALLEST: Scale = Scale {
     limits: &["--memory.limit=64MiB", "--alerts.max-alerts=2500"],
     past_groups: 100,
@@ -47,6 +47,18 @@ const SMALLEST: Scale = Scale {
     image_bytes: 2_000,
     description_bytes: 6_000,
     request_max_mib: 14,
+};
+
+/// Only short alerts, which are cheap to post. They reveal a request that builds a large structure
+/// for all alerts at once, which the few long alerts cannot.
+const CROWDED: Scale = Scale {
+    limits: &["--memory.limit=64MiB", "--alerts.max-alerts=10000"],
+    past_groups: 0,
+    hanging_groups: 0,
+    regex_silences_min: 0,
+    image_bytes: 0,
+    description_bytes: 0,
+    request_max_mib: 11,
 };
 
 /// The source of the route tables, so that a new route needs no change here.
@@ -78,6 +90,8 @@ fn routes() -> Vec<Route> {
             routes.extend(served.map(|method| (method, parts.clone())));
         }
     }
+
+    assert!(routes.len() > 60, "the tables are read: {routes:?}");
     routes
 }
 
@@ -101,7 +115,12 @@ impl FullNode {
         node.start();
         node.wait_ready();
 
-        let mut full = Self { scale, node, names: Vec::new(), healthy, _silent: silent };
+        Self { scale, node, names: Vec::new(), healthy, _silent: silent }
+    }
+
+    /// Fills every share of the node's budget.
+    fn filled(scale: Scale) -> Self {
+        let mut full = Self::start(scale);
         full.add_past_groups();
         full.fill_silences();
         full.post(0..full.scale.hanging_groups, "Hanging", 3600);
@@ -141,27 +160,34 @@ impl FullNode {
         }
     }
 
-    fn wait_grouped(&self, number: usize) {
+    fn wait_grouped(&self, name: &str, number: usize) {
         let path = format!("/api/v2/alerts/groups?filter=pod%3Dcart-7c9f6d5b8-{number:08}");
 
         eventually("the storm is grouped", PATIENCE, || {
-            self.node.get(&path).contains("Storm").then_some(())
+            self.node.get(&path).contains(name).then_some(())
         });
     }
 
-    fn fill_alerts(&mut self) {
-        // An alert reserves more until it is grouped, so only a refusal after that is final.
-        for first in (0..).step_by(BATCH) {
-            let post = || self.post(first..first + BATCH, "Storm", 3600);
-            if post() {
-                continue;
-            }
+    /// Posts alerts until the node refuses them, and returns how many it has accepted.
+    fn post_until_refused(&self, name: &str) -> usize {
+        let mut accepted = 0;
 
-            self.wait_grouped(first.saturating_sub(1));
+        loop {
+            let post = || self.post(accepted..accepted + BATCH, name, 3600);
+
+            // An alert reserves more until it is grouped, so only a refusal after that is final.
             if !post() {
-                break;
+                self.wait_grouped(name, accepted.saturating_sub(1));
+                if !post() {
+                    return accepted;
+                }
             }
+            accepted += BATCH;
         }
+    }
+
+    fn fill_alerts(&mut self) {
+        self.post_until_refused("Storm");
 
         eventually("the history is full", PATIENCE, || {
             self.node.get("/api/v2/status/health").contains("history_full").then_some(())
@@ -229,9 +255,10 @@ impl FullNode {
             format!("/{}", Vec::from_iter(parts.iter().map(|part| part.unwrap_or(name))).join("/"))
         };
 
-        let mut paths = Vec::from_iter(self.names.iter().map(path));
-        paths.dedup();
-        paths
+        if parts.iter().all(Option::is_some) {
+            return vec![path(&String::new())];
+        }
+        self.names.iter().map(path).collect()
     }
 }
 
@@ -255,7 +282,11 @@ fn config(healthy: &Server, silent: &TcpListener) -> String {
             "group_by": ["namespace"],
             "group_wait": "10s",
             "group_interval": "1m",
-            "routes": [route("Past", "pager", "pod"), route("Hanging", "hanging", "pod")],
+            "routes": [
+                route("Past", "pager", "pod"),
+                route("Hanging", "hanging", "pod"),
+                route("Crowd", "hanging", "namespace"),
+            ],
         },
         "inhibit_rules": [{
             "source_matchers": ["severity=critical"],
@@ -288,19 +319,25 @@ fn bodies(method: &str, path: &str) -> Vec<(&'static str, String)> {
 
 #[test]
 fn no_request_takes_much_memory_of_the_smallest_full_node() {
-    check_every_request(SMALLEST);
+    check_requests(&FullNode::filled(SMALLEST), routes());
+}
+
+#[test]
+fn no_list_takes_much_memory_for_each_alert() {
+    let crowded = FullNode::start(CROWDED);
+    let alerts = crowded.post_until_refused("Crowd");
+    assert!(alerts > 8_000, "{alerts}");
+
+    let is_list = |(method, parts): &Route| *method == "GET" && parts.iter().all(Option::is_some);
+    check_requests(&crowded, routes().into_iter().filter(is_list).collect());
 }
 
 #[test]
 fn no_request_takes_much_memory_of_a_full_node_level_2() {
-    check_every_request(CONTAINER);
+    check_requests(&FullNode::filled(CONTAINER), routes());
 }
 
-fn check_every_request(scale: Scale) {
-    let full = FullNode::start(scale);
-    let mut routes = routes();
-    assert!(routes.len() > 60, "the tables are read: {routes:?}");
-
+fn check_requests(full: &FullNode, mut routes: Vec<Route>) {
     // An event stream never ends. Requests that remove something come last.
     routes.retain(|(_, parts)| *parts != [Some("events")]);
     routes
