@@ -12,7 +12,7 @@ pub struct Continuity {
     pub since: Option<Timestamp>,
     /// When the alert was last known to fire, if that is after its end.
     pub fired_at: Option<Timestamp>,
-    /// When the firing period last had a post with a later start after a resolution.
+    /// When the firing period last had a post with a later start after a resolution or an expiry.
     pub relapsed_at: Option<PackedTime>,
     /// The end of an evaluator's last resolution, if the alert has fired since.
     pub overridden_end: Option<SenderTime>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::alert::Times;
+use crate::alert::{EndKind, Times};
 use crate::resolution::IngestCoverage;
 use crate::time;
 
@@ -28,14 +28,28 @@ pub fn is_over(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> bool
     (alert.is_resolved() || coverage.is_complete()) && time::add(quiet_since(alert), GAP) <= now
 }
 
-/// When the alert returned after a resolution, if it has now fired for 15 unbroken minutes. The
-/// acknowledgements from before that time are over.
+/// When the alert returned after a resolution or an expiry, if it has now fired for 15 unbroken
+/// minutes. The acknowledgements from before that time are over.
 #[must_use]
 pub fn lasting_relapse(alert: &Times, now: Timestamp) -> Option<Timestamp> {
     let relapsed_at = alert.continuity.relapsed_at?.get();
     let has_lasted = time::add(alert.received_at.max(relapsed_at), RELAPSE_MIN) <= now;
 
     (has_lasted && !alert.is_resolved() && !alert.is_past_end(now)).then_some(relapsed_at)
+}
+
+/// Whether a resolved alert has both begun to fire and ended since `tick`, so that the flush of that
+/// tick has not seen the outage.
+///
+/// Usually the first post has arrived before the alert's end. But vmalert dates its times 30 to 90 s
+/// back, so an outage of one minute can end "before" its first post. The arrival of a firing post
+/// since the tick then shows the outage.
+#[must_use]
+pub fn began_and_ended_since(alert: &Times, tick: Timestamp) -> bool {
+    let has_fired = matches!(alert.end_kind, EndKind::Resolved { firing_end: Some(_) });
+    let firing_post_at = alert.continuity.fired_at.or(has_fired.then(|| began_at(alert)));
+
+    alert.received_at >= tick && (alert.received_at < alert.ends_at || firing_post_at >= Some(tick))
 }
 
 /// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.

@@ -46,6 +46,8 @@ const COPY_DELAY_MAX: Duration = Duration::from_secs(10);
 const COPY_AGE_MAX: Duration = Duration::from_mins(1);
 /// Equal posts that are closer together are copies of one post, as when Prometheus lists all nodes.
 const RESEND_MIN: Duration = Duration::from_secs(1);
+/// A return after a shorter expiry is no relapse: an hourly job may post a few seconds late.
+const RELAPSE_GAP_MIN: Duration = Duration::from_mins(1);
 /// Prometheus resends a resolution for this long.
 const RESENT_FOR: Duration = Duration::from_mins(15);
 
@@ -388,13 +390,14 @@ fn continue_alert(stored: &Times, posted: &Times, post: &Post, arrival: &Arrival
     let now = arrival.now;
     let mut stored = *stored;
 
+    let expiry = gap_before(post, posted, &stored, arrival);
     let gap = if begins_anew(post, &stored, now) {
         // The former outage has ended at an unknown time after its last post.
         stored.ends_at = stored.updated_at.min(posted.starts_at).min(now);
         stored.settled = true;
         Some(Gap { expired_at: stored.starts_at, posted_at: now })
     } else {
-        gap_before(post, posted, &stored, arrival)
+        expiry
     };
 
     let mut times = merge(posted, &stored, now);
@@ -408,7 +411,10 @@ fn continue_alert(stored: &Times, posted: &Times, post: &Post, arrival: &Arrival
 
     // The firing posts of a slow clock have brought their later start already.
     let has_later_start = stored.starts_at < times.starts_at || slow_post(&times).is_some();
-    let is_relapse = stored.is_resolved() && !times.is_resolved() && has_later_start;
+    let follows_resolution = stored.is_resolved() && !times.is_resolved() && has_later_start;
+    let follows_expiry =
+        expiry.is_some_and(|gap| time::since(gap.posted_at, gap.expired_at) >= RELAPSE_GAP_MIN);
+    let is_relapse = follows_resolution || follows_expiry;
     let relapsed_at = if is_relapse { Some(now.into()) } else { stored.continuity.relapsed_at };
 
     times.continuity = Continuity {

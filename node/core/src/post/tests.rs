@@ -365,7 +365,7 @@ fn only_a_short_outage_whose_first_post_was_late_is_judged() {
 }
 
 #[test]
-fn only_a_later_start_after_a_resolution_that_lasts_ends_acknowledgements() {
+fn only_a_later_start_after_a_resolution_or_an_expiry_that_lasts_ends_acknowledgements() {
     let ends_before = |posts: &[_], now| {
         let record = NEW.evaluator(&[(0, 0, 240)]).evaluator(posts);
 
@@ -376,10 +376,39 @@ fn only_a_later_start_after_a_resolution_that_lasts_ends_acknowledgements() {
     assert_eq!(ends_before(&[resolution, relapse], 1099), None);
     assert_eq!(ends_before(&[resolution, relapse], 1100), Some(200));
     assert_eq!(ends_before(&[resolution, (200, 0, 9000)], 2000), None, "the same outage");
-    assert_eq!(ends_before(&[(300, 300, 9000)], 2000), None, "an expiry");
+
+    // The alert expires at 240.
+    assert_eq!([1199, 1200].map(|now| ends_before(&[(300, 300, 9000)], now)), [None, Some(300)]);
+    assert_eq!(ends_before(&[(299, 299, 9000)], 2000), None, "an expiry of under a minute");
+    assert_eq!(ends_before(&[(400, 0, 9000)], 2000), None, "a return with the old start");
+    assert_eq!(ends_before(&[(300, 300, 540), (600, 600, 840)], 2000), None, "it expires again");
 
     let broken = [resolution, relapse, (500, 200, 500), (510, 200, 9100)];
     assert_eq!([1409, 1410].map(|now| ends_before(&broken, now)), [None, Some(200)]);
+}
+
+#[test]
+fn a_script_without_times_relapses_after_its_timeout_but_grafana_does_not() {
+    let has_relapsed = |record: Record| record.times().continuity.relapsed_at.is_some();
+    let script = NEW.script(0, None, None);
+    assert!(has_relapsed(script.script(360, None, None)));
+    assert!(!has_relapsed(script.script(305, None, None)));
+
+    // The incident of the first outage is still open, so nobody believes that all is well.
+    let grafana = |start| post(Sender::Grafana, Some(start), None);
+    assert!(!has_relapsed(NEW.post(0, grafana(0)).post(600, grafana(600))));
+}
+
+#[test]
+fn an_outage_between_two_flushes_needs_a_firing_post_since_the_first() {
+    let is_short =
+        |posts: &[_]| firing_period::began_and_ended_since(&NEW.evaluator(posts).times(), at(1000));
+
+    assert!(is_short(&[(1100, 1100, 1340), (1160, 1100, 1160)]));
+    assert!(is_short(&[(1100, 1020, 1340), (1160, 1020, 1080)]), "the end is dated back");
+    assert!(is_short(&[(1100, 1020, 1340), (1220, 1020, 1140)]), "the first post was late");
+    assert!(!is_short(&[(990, 900, 1230), (1050, 900, 960)]), "the flush has seen it fire");
+    assert!(!is_short(&[(1160, 1020, 1080), (1220, 1020, 1080)]), "only resolutions have arrived");
 }
 
 /// Posts whose times are close together, in the order of their arrivals.

@@ -219,7 +219,7 @@ impl Flush {
                 let is_fresh = times.updated_at.max(times.ends_at) >= previous_tick;
                 if is_own && is_fresh && state.is_resolved() && state.mute.is_none() {
                     evaluation.found.changes.fresh_resolutions.push(hash);
-                    if (previous_tick..times.ends_at).contains(&times.received_at) {
+                    if firing_period::began_and_ended_since(&times, previous_tick) {
                         let began_at = firing_period::began_at(&times);
                         evaluation.found.changes.short_outages.push((hash, began_at));
                     }

@@ -238,3 +238,47 @@ async fn a_blind_replica_ends_nothing_twice_even_if_its_posts_race_those_of_the_
         assert_eq!(world.sink.take()[0].text(), "resolved Down!");
     }
 }
+
+/// The flushes are at 30, 330 and 630. vmalert dates the second outage 80 s back.
+#[tokio::test(start_paused = true)]
+async fn a_short_outage_whose_end_is_dated_before_its_first_post_is_listed_once() {
+    let world = World::new().await;
+    world.configure(&CONFIG.replace("group_interval: 1m", "group_interval: 5m"));
+    let node = world.node().await;
+    post_from(&node, Sender::Evaluator, "Down/a", 0, Some(HOUR)).await;
+
+    world.run(&[&node], hms(0, 3, 0)).await;
+    post_from(&node, Sender::Evaluator, "Down/b", 100, Some(420)).await;
+    for _ in 0..10 {
+        world.run(&[&node], hms(0, 1, 0)).await;
+        post_from(&node, Sender::Evaluator, "Down/b", 100, Some(160)).await;
+    }
+
+    assert_eq!(world.heard(), ["30 /a: firing Down/a", "330 /a: firing Down/a Down/b!"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_acknowledged_alert_that_expires_and_returns_pages_after_15_minutes() {
+    for (expired_seconds, expected) in [(600, &["/a: firing Down/a"][..]), (20, &[])] {
+        let (world, node) = start().await;
+        post_from(&node, Sender::Script, "Down/a", 0, Some(300)).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+        acknowledge(&node, &["Down", "a"]).await;
+
+        world.run(&[&node], hms(0, 4, expired_seconds)).await;
+        let start = 300 + i64::try_from(expired_seconds).unwrap();
+        post_from(&node, Sender::Script, "Down/a", start, Some(5 * HOUR)).await;
+        world.heard();
+
+        world.run(&[&node], hms(0, 14, 50)).await;
+        assert_eq!(world.heard(), [""; 0]);
+        post_from(&node, Sender::Script, "Down/a", start, Some(5 * HOUR)).await;
+        world.run(&[&node], hms(0, 0, 20)).await;
+        post_from(&node, Sender::Script, "Down/a", start, Some(5 * HOUR)).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+
+        let heard = world.heard();
+        let texts = heard.iter().filter_map(|line| Some(line.split_once(' ')?.1));
+        assert_eq!(Vec::from_iter(texts), expected);
+    }
+}
