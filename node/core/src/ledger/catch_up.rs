@@ -13,6 +13,21 @@ impl Ledger {
         }
     }
 
+    /// Ends the group at a receiver without resolutions, if the message that it has confirmed at
+    /// `moment` was a catch-up and has left no alert firing.
+    ///
+    /// The receiver has just read that all is over, so the next outage must reach it as in a new
+    /// group. Other receivers get a resolution, which has that effect. Without one, the rows would
+    /// stay open until the next flush, and the next outage would wait for `group_interval`.
+    pub fn end_after_catch_up(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
+        // A later message, or a later attempt, may have listed a new alert.
+        let is_latest = self.confirmed_at() == moment && self.attempt.is_none();
+
+        if !policy.send_resolved && is_latest && self.catch_up_at == moment {
+            self.forget_all(group, moment);
+        }
+    }
+
     /// Treats the incident as that of a catch-up, because all its outages are over.
     pub(super) fn outdate_incident(&mut self) {
         let opened = self.rows.values().map(|row| row.opened);

@@ -188,7 +188,9 @@ impl AttemptTask {
             listed.contains(&member.hash)
                 || (member.is_resolved() && !view.ledger.needs(member.hash))
         });
-        let has_closed_incident = content.firing.is_empty();
+
+        view.ledger.end_after_catch_up(&state, &self.flush.policy(self.integration()), moment);
+        let has_closed_incident = content.firing.is_empty() || view.ledger.closing_tick().is_some();
         let entry =
             Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
 

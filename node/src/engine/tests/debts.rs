@@ -284,3 +284,47 @@ async fn a_flush_that_runs_late_owes_what_was_active_when_it_was_due() {
     let expected = ["firing Down/due", "resolved Down/due!"];
     assert_eq!(texts_after_recovery(&world, &node).await, expected);
 }
+
+/// At second 50, the chat reads that `Down/a` has already resolved. The next flush would be at 330.
+#[tokio::test(start_paused = true)]
+async fn after_a_catch_up_a_receiver_without_resolutions_gets_the_next_outage_as_a_new_group() {
+    let chat = "{url: URL/chat, send_resolved: false}";
+
+    for (integrations, restarts) in
+        [(chat.to_owned(), false), (format!("{chat}, url: URL/pager"), true)]
+    {
+        let world = World::new().await;
+        world.configure(&format!(
+            "route: {{receiver: r}}\nreceivers: [{{name: r, webhook_configs: [{integrations}]}}]"
+        ));
+        let mut node = missed_episode(&world).await;
+        world.sink.refuse_connections(false);
+        world.run(&[&node], hms(0, 0, 20)).await;
+        assert!(world.heard().iter().any(|line| line.ends_with("/chat: firing Down/a")));
+
+        node.fire(&["Down/b"]).await;
+        if restarts {
+            node.stop().await;
+            node = world.node_on_disk("one").await;
+        }
+        world.run(&[&node], hms(0, 0, 31)).await;
+
+        let expected = ["90 /chat: firing Down/b", "90 /pager: firing Down/b"];
+        assert_eq!(world.heard(), expected[..1 + usize::from(restarts)]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_catch_up_beside_a_live_alert_leaves_the_group_at_its_pace() {
+    let world = World::new().await;
+    configure_with(&world, "webhook_configs: [{url: URL/chat, send_resolved: false}]");
+    let node = missed_episode(&world).await;
+    node.fire(&["Down/b"]).await;
+    world.sink.refuse_connections(false);
+    world.run(&[&node], hms(0, 0, 15)).await;
+    std::assert_matches!(&world.heard()[..], [one] if one.ends_with("firing Down/a Down/b"));
+
+    node.fire(&["Down/c"]).await;
+    world.run(&[&node], hms(0, 3, 0)).await;
+    assert_eq!(world.heard(), ["90 /chat: firing Down/b Down/c"]);
+}
