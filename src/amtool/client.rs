@@ -1,7 +1,7 @@
 //! The API v2 of a server, of upstream's from 0.22 on or ours: requests, and what went wrong in one line.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use http::{Method, StatusCode};
@@ -11,8 +11,10 @@ use serde::de::DeserializeOwned;
 use tocsin_node::client::{self, Answer, Request, SendError, report};
 use tocsin_node::config_reader::http::{self as http_config, Auth, HttpConfig, Source};
 use tocsin_node::shapes::Status;
+use tocsin_service::wire;
 use url::{Position, Url};
 
+use super::console::Console;
 use super::failure::Failure;
 
 /// Where a server listens unless it is told otherwise; Debian's amtool asks there too.
@@ -321,6 +323,7 @@ fn add_query(url: &mut Url, query: &[(&str, &str)]) {
 /// The body of a success; of anything else what the server has said.
 fn good(method: &Method, url: &Url, answer: Answer) -> Result<Vec<u8>, Failure> {
     if answer.success() {
+        warn_of_degraded_silence(url, &answer);
         return Ok(answer.body);
     }
     let (status, mut said) = (answer.status, said(&answer.body));
@@ -329,6 +332,17 @@ fn good(method: &Method, url: &Url, answer: Answer) -> Result<Vec<u8>, Failure> 
         said = reason.unwrap_or("").to_owned();
     }
     Err(Failure::Why(format!("{method} {}: HTTP {status}: {said}", url.path())))
+}
+
+/// A command may change thousands of silences, so the warning is printed only once. A degraded
+/// alert gets no warning, because its sender resends it.
+fn warn_of_degraded_silence(url: &Url, answer: &Answer) {
+    static WARNING: Once = Once::new();
+
+    let is_degraded = answer.headers.get(wire::WRITE) == Some(&wire::DEGRADED);
+    if is_degraded && !url.path().ends_with("/alerts") {
+        WARNING.call_once(|| Console::new().tell(&format!("Warning: {}", wire::DEGRADED_WARNING)));
+    }
 }
 
 pub(super) fn build(config: &HttpConfig) -> Result<client::Client, Failure> {

@@ -14,6 +14,10 @@ pub const WRITE: http::HeaderName = http::HeaderName::from_static("tocsin-write"
 /// Value of [`WRITE`]: the write is in memory, but not yet on disk or on a peer.
 pub const DEGRADED: http::HeaderValue = http::HeaderValue::from_static("degraded");
 
+/// What people are told of a change of silences that is [`DEGRADED`].
+pub const DEGRADED_WARNING: &str = "The change is in effect, but the node's disk or a peer has not \
+    confirmed it, so a restart may lose the change.";
+
 /// Value of [`CLUSTER`]: `live=2 known=3`. A node without a cluster says `live=1 known=1`.
 ///
 /// An older reader ignores words that it does not know, so words may be added.

@@ -85,8 +85,7 @@ pub(super) async fn post(
     let alerts = search(app, move |engine| {
         engine.listed_at(&selection.alerts(engine), &AlertQuery::default(), received_before)
     });
-    let results =
-        app.engine.acknowledge(request.actor, alerts.await?, &ack).await.map_err(refusal)?;
+    let results = app.engine.acknowledge(request.actor, alerts.await?, &ack).await;
     results_response(results)
 }
 

@@ -37,8 +37,6 @@ pub(crate) enum ApiError {
     BadData(String),
     /// API v1, `forbidden`.
     Forbidden(String),
-    /// API v1, `server_error`.
-    Internal(String),
 }
 
 impl ApiError {
@@ -102,9 +100,6 @@ impl ApiError {
             Self::Plain { status, text } => plain_response(status, text),
             Self::BadData(text) => v1_response(StatusCode::BAD_REQUEST, "bad_data", &text),
             Self::Forbidden(text) => v1_response(StatusCode::FORBIDDEN, "forbidden", &text),
-            Self::Internal(text) => {
-                v1_response(StatusCode::INTERNAL_SERVER_ERROR, "server_error", &text)
-            }
         }
     }
 }

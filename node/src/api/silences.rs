@@ -126,7 +126,7 @@ fn check_times(input: &SilenceInput, now: Timestamp) -> Result<(), &'static str>
 pub(super) fn refusal(error: SilenceError) -> ApiError {
     let text = match &error {
         SilenceError::Invalid(error) => invalid(error),
-        SilenceError::NotFound | SilenceError::Lost => error.to_string(),
+        SilenceError::NotFound => error.to_string(),
     };
     ApiError::Said { status: status_of(&error), text }
 }
@@ -137,7 +137,6 @@ pub(crate) fn status_of(error: &SilenceError) -> StatusCode {
         _ if error.is_forbidden() => StatusCode::FORBIDDEN,
         SilenceError::NotFound => StatusCode::NOT_FOUND,
         SilenceError::Invalid(_) => StatusCode::BAD_REQUEST,
-        SilenceError::Lost => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 

@@ -314,7 +314,6 @@ fn refusal(error: SilenceError) -> ApiError {
             ApiError::BadData("silence invalid: at least one matcher required".to_owned())
         }
         SilenceError::Invalid(error) => ApiError::BadData(invalid(&error)),
-        SilenceError::Lost => ApiError::Internal(error.to_string()),
     }
 }
 

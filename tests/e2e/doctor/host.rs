@@ -9,6 +9,7 @@ use tocsin_testkit::Process;
 use super::site::{LIMIT, Site, has, is_healthy, url};
 use crate::harness::sink::Sink;
 use crate::harness::strace::Strace;
+use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, http, throughout};
 
 const WAITS_FOR_EVENTS: &str = "/epoll_p?wait";
@@ -189,13 +190,7 @@ fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
     let degraded = metrics.split_once(r#"tocsin_write_degraded_total{why="disk"} "#);
     assert!(degraded.is_some_and(|(_, count)| !count.starts_with('0')));
 
-    let silence = json!({
-        "matchers": [{"name": "a", "value": "b", "isRegex": false}],
-        "startsAt": crate::harness::from_now(0), "endsAt": crate::harness::from_now(600),
-        "createdBy": "test", "comment": "only in memory",
-    });
-    let response = http::post_json(port, "/api/v2/silences", &silence.to_string());
-    assert_eq!(response.expect("a response").status, 500);
+    let silence = check_degraded_changes(port);
 
     drop(held);
     site.wait_for(&[&url(port)], is_healthy);
@@ -205,6 +200,48 @@ fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
 
     let alerts = http::get(port, "/api/v2/alerts").expect("a response").body;
     assert!(["Before", "During", "After"].iter().all(|name| alerts.contains(name)), "{alerts}");
+    let stored = http::get(port, &format!("/api/v2/silence/{silence}")).expect("a response");
+    assert_eq!(stored.json()["comment"], "edited");
+}
+
+/// Every change of a silence takes effect, succeeds and warns. Returns the ID of an edited silence.
+fn check_degraded_changes(port: u16) -> String {
+    const WARNING: &str = "a restart may lose the change";
+
+    let amtool = |words: &str| {
+        let url = format!("--alertmanager.url={}", url(port));
+        let output = tocsin().args(["amtool", &url]).args(words.split(' ')).output().expect("runs");
+        let errors = String::from_utf8_lossy(&output.stderr);
+
+        assert!(
+            output.status.success() && errors.matches(WARNING).count() == 1,
+            "{words}: {errors}"
+        );
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    };
+    let submit = |path: &str, form: &str| {
+        let kind = [("Content-Type", "application/x-www-form-urlencoded")];
+        let page = http::request(port, "POST", path, &kind, form).expect("a response");
+
+        assert!(page.status == 200 && page.body.contains(WARNING), "{form}: {}", page.body);
+    };
+    let state_of_during = || {
+        let alerts = http::get(port, "/api/v2/alerts?filter=alertname%3DDuring");
+        alerts.expect("a response").json()[0]["status"]["state"].clone()
+    };
+
+    let id = amtool("silence add alertname=During --author=ann --comment=new");
+    assert_eq!(state_of_during(), "suppressed");
+    amtool(&format!("silence update {id} --comment=edited"));
+    submit(&format!("/silences/{id}"), "do=extend");
+    amtool(&format!("silence expire {id}"));
+    assert_eq!(state_of_during(), "active");
+
+    amtool("alert ack During --author=ann");
+    submit("/alerts", "withdraw=owner-ann&creator=ann&confirmed=yes");
+    assert_eq!(state_of_during(), "active");
+    submit("/silences/new", "do=save&name=a&op=%3D&value=b&length=1h&creator=ann&comment=new");
+    id
 }
 
 #[test]

@@ -9,7 +9,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::base::mono;
 
-/// Limit of a silence's wait for any copy. Its author is then told that it failed, although it is in effect and may yet be stored.
+/// How long a silence waits while neither the disk nor a peer has it. The write is then degraded.
 pub(crate) const FIRST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a write waits for.

@@ -71,13 +71,13 @@ impl Handle {
         silence_edits::replace(&self.shared, actor, old, inputs).await
     }
 
-    /// Extends those of the silences that have not expired, and returns their number.
+    /// Extends all of the silences that have not expired, or none. `None` if all have expired.
     pub(crate) async fn extend_silences_as(
         &self,
         actor: &Actor,
         ids: &[&str],
         by: Duration,
-    ) -> Result<usize, SilenceError> {
+    ) -> Result<Option<SilenceWritten>, SilenceError> {
         silence_edits::extend(&self.shared, actor, ids, by).await
     }
 
@@ -137,28 +137,26 @@ impl Handle {
     }
 
     /// Acknowledges or takes over alerts. A resolved alert without an owner is skipped.
-    /// # Errors
-    /// [`SilenceError::Lost`]; some of the alerts may be acknowledged.
     pub async fn acknowledge(
         &self,
         actor: &Actor,
         mut alerts: Vec<Fingerprint>,
         request: &AckRequest,
-    ) -> Result<AckResults, SilenceError> {
+    ) -> AckResults {
         alerts.sort_unstable();
         alerts.dedup();
-        let results = self.shared.acknowledge(actor, &alerts, request).await?;
+        let results = self.shared.acknowledge(actor, &alerts, request).await;
 
         let changes = results.accepted.iter();
         let changes =
             changes.filter_map(|(effect, one)| Some((OwnerChange::of(*effect)?, one.clone())));
         self.report_owners(actor, Vec::from_iter(changes)).await;
-        Ok(results)
+        results
     }
 
     /// Ends acknowledgements; those that have ended meanwhile are no error.
     /// # Errors
-    /// [`SilenceError::Lost`], or some are outside the actor's scope.
+    /// Some are outside the actor's scope.
     pub async fn withdraw(
         &self,
         actor: &Actor,

@@ -332,7 +332,7 @@ async fn bulk_requests_are_refused_first_and_a_person_last() {
             ends_at,
             take_over: false,
         };
-        node.handle.acknowledge(&Actor::node(), alerts.clone(), &request).await.unwrap()
+        node.handle.acknowledge(&Actor::node(), alerts.clone(), &request).await
     };
     let first = acknowledge(1).await;
     assert!(first.refusal().unwrap().0.contains("no memory is left for silences"));

@@ -127,8 +127,7 @@ fn acknowledging_and_taking_over_all_alerts() {
                     ends_at,
                     take_over: true,
                 };
-                let results =
-                    handle.acknowledge(&Actor::node(), alerts.clone(), &request).await.unwrap();
+                let results = handle.acknowledge(&Actor::node(), alerts.clone(), &request).await;
 
                 assert!(results.accepted.iter().all(|(effect, _)| *effect == expected));
                 assert_eq!(handle.acknowledged().len(), alerts.len());

@@ -59,7 +59,7 @@ impl Shared {
         actor: &Actor,
         alerts: &[Fingerprint],
         request: &AckRequest,
-    ) -> Result<AckResults, SilenceError> {
+    ) -> AckResults {
         silence_edits::wait_ready(self).await;
 
         let mut largest = 1;
@@ -87,10 +87,10 @@ impl Shared {
             let (edits, outcome) = self.cluster.write(Durability::Silences, write).await;
 
             edits.iter().for_each(|edit| silence_edits::report_edit(self, edit));
-            results.degraded |= !edits.is_empty() && silence_edits::degraded(outcome)?;
+            results.degraded |= !edits.is_empty() && outcome.degraded.is_some();
             tokio::task::yield_now().await;
         }
-        Ok(results)
+        results
     }
 
     /// Reads the owners inside the write, so that concurrent requests to one node agree on them.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_cluster::{Durability, Outcome, Writer};
+use tocsin_cluster::{Durability, Writer};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::silence::rules::original;
 use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput, State};
@@ -36,7 +36,7 @@ pub(super) struct EditBatch {
     pub(super) count: Option<usize>,
 }
 
-/// A silence that was stored.
+/// A silence that is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SilenceSet {
     /// Its identity: a new one unless the edit could keep it.
@@ -45,10 +45,11 @@ pub struct SilenceSet {
     pub degraded: bool,
 }
 
-/// A change of a silence that was stored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A change of silences that is in effect.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SilenceWritten {
-    /// Not every live node has it yet, or no disk.
+    /// The disk or a live peer has not confirmed the change, so a restart may lose it. This is no
+    /// error: the change applies from the moment of its write, and its author must know that.
     pub degraded: bool,
 }
 
@@ -61,9 +62,6 @@ pub enum SilenceError {
     /// There is none with that identity.
     #[error("silence not found")]
     NotFound,
-    /// Neither the disk nor a peer has the change: it would be lost with this process.
-    #[error("silence could not be stored")]
-    Lost,
 }
 
 impl SilenceError {
@@ -117,8 +115,7 @@ pub(in crate::engine) async fn set(
         other => SilenceError::Invalid(other),
     })?;
     report_edit(shared, &edit);
-    let degraded = degraded(outcome)?;
-    Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
+    Ok(SilenceSet { id: edit.silence().id.clone(), degraded: outcome.degraded.is_some() })
 }
 
 /// See [`crate::engine::Handle::replace_silences_as`].
@@ -166,7 +163,7 @@ pub(in crate::engine) async fn replace(
     let (id, edits, ended) = result?;
     edits.iter().for_each(|edit| report_edit(shared, edit));
     ended.iter().for_each(|ended| report_end(shared, ended));
-    Ok(SilenceSet { id, degraded: !edits.is_empty() && degraded(outcome)? })
+    Ok(SilenceSet { id, degraded: !edits.is_empty() && outcome.degraded.is_some() })
 }
 
 /// See [`crate::engine::Handle::extend_silences_as`].
@@ -175,32 +172,32 @@ pub(in crate::engine) async fn extend(
     actor: &Actor,
     ids: &[&str],
     by: Duration,
-) -> Result<usize, SilenceError> {
+) -> Result<Option<SilenceWritten>, SilenceError> {
     wait_ready(shared).await;
     let mut audit = SilenceAudit::new(actor);
-    let mut edits = Vec::new();
 
     // An edit of an expired silence would create a new one, so the state is read under the lock.
-    let write = |writer: &mut Writer<'_>| -> Result<(), InvalidSilence> {
+    let write = |writer: &mut Writer<'_>| -> Result<Vec<Edit>, InvalidSilence> {
         let now = shared.clock.now();
         let stored =
             ids.iter().filter_map(|id| shared.tables.silences.get(id, shared.silences_since()));
 
+        // All edits are checked first, so that a refused request has changed nothing.
+        let mut edits = Vec::new();
         for silence in stored.filter(|silence| silence.state(now) != State::Expired) {
             let ends_at = Some(time::add(silence.ends_at, by));
             let input = SilenceInput { ends_at, ..SilenceInput::from(&*silence) };
-            edits.push(store(shared, writer, &mut audit, input, now, &mut EditBatch::default())?);
+            edits.push(check(shared, actor, input, now, &mut EditBatch::default())?);
         }
-        Ok(())
-    };
-    let (result, outcome) = shared.cluster.write(Durability::Silences, write).await;
 
+        edits.iter().for_each(|edit| put(shared, writer, &mut audit, edit));
+        Ok(edits)
+    };
+    let (edits, outcome) = shared.cluster.write(Durability::Silences, write).await;
+
+    let edits = edits?;
     edits.iter().for_each(|edit| report_edit(shared, edit));
-    result?;
-    if !edits.is_empty() {
-        degraded(outcome)?;
-    }
-    Ok(edits.len())
+    Ok((!edits.is_empty()).then_some(SilenceWritten { degraded: outcome.degraded.is_some() }))
 }
 
 /// Checks and stores one edit.
@@ -364,7 +361,7 @@ pub(in crate::engine) async fn expire(
         };
         let (ended, outcome) = shared.cluster.write(Durability::Silences, write).await;
         ended.iter().for_each(|ended| report_end(shared, ended));
-        written.degraded |= !ended.is_empty() && degraded(outcome)?;
+        written.degraded |= !ended.is_empty() && outcome.degraded.is_some();
     }
 
     if forbidden > 0 {
@@ -410,13 +407,6 @@ pub(super) async fn wait_ready(shared: &Shared) {
     let ready = ready.wait_for(tocsin_cluster::Ready::is_ready);
     // After the time limit, what is known decides.
     let _ = tokio::time::timeout(READY_WAIT, ready).await;
-}
-
-pub(super) fn degraded(outcome: Outcome) -> Result<bool, SilenceError> {
-    if outcome.degraded.is_some() && !outcome.on_disk && outcome.peers == 0 {
-        return Err(SilenceError::Lost);
-    }
-    Ok(outcome.degraded.is_some())
 }
 
 /// Tells the log and the event recorder that a silence was ended.

@@ -26,9 +26,9 @@ use super::{stale, withdraw};
 use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
+use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError, SilenceWritten};
 use crate::message::severity_rank;
-use crate::ui::parts::frame::{Frame, error, forbidden, not_found, page as answer, see_other};
+use crate::ui::parts::frame::{Frame, after_write, error, forbidden, not_found, page as answer};
 use crate::ui::parts::group_state::{DueReceiver, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
 use crate::ui::parts::link;
@@ -402,7 +402,7 @@ pub(super) async fn act(
     let is_unasked = name.is_empty() || needs_confirmation(&form, action);
 
     let result = if verdict == stale::Verdict::Repeated {
-        Ok(())
+        Ok(SilenceWritten::default())
     } else if action == AckAction::Withdraw {
         let state = (verdict, stale::version(app, &chosen));
         if let Some(page) =
@@ -411,7 +411,7 @@ pub(super) async fn act(
             return page;
         }
 
-        app.engine.withdraw(&actor, &acknowledged).await.map(drop).map_err(|error| failure(&error))
+        app.engine.withdraw(&actor, &acknowledged).await.map_err(|error| failure(&error))
     } else if verdict != stale::Verdict::AsShown || is_unasked {
         // Whoever has lost the race for an alert is offered to take it over.
         let has_lost = alerts.is_empty() && action == AckAction::Acknowledge;
@@ -447,7 +447,7 @@ pub(super) async fn act(
         add_parameter(&mut back, "left_out", &out_of_scope.to_string());
     }
     match result {
-        Ok(()) => see_other(&back),
+        Ok(written) => after_write(app, request, &back, written),
         Err((status, text)) => error(app, request, status, "The request failed", &text),
     }
 }
@@ -545,12 +545,14 @@ async fn store(
     (actor, now): (&Actor, Timestamp),
     alerts: Vec<Fingerprint>,
     ack: &AckRequest,
-) -> Result<(), (StatusCode, String)> {
+) -> Result<SilenceWritten, (StatusCode, String)> {
     ack.check(now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
 
-    let results =
-        app.engine.acknowledge(actor, alerts, ack).await.map_err(|error| failure(&error))?;
-    results.refusal().map_or(Ok(()), |(text, cause)| Err((status_of(&cause), text)))
+    let results = app.engine.acknowledge(actor, alerts, ack).await;
+    match results.refusal() {
+        Some((text, cause)) => Err((status_of(&cause), text)),
+        None => Ok(SilenceWritten { degraded: results.degraded }),
+    }
 }
 
 fn failure(error: &SilenceError) -> (StatusCode, String) {

@@ -14,13 +14,14 @@ use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{self, Silence, SilenceInput, State};
 use tocsin_core::time;
 use tocsin_service::web::Body;
+use tocsin_service::wire;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::silences::large_form;
 use crate::api::{exported_silences, silence_input};
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::derived_id;
-use crate::ui::parts::frame::{Frame, page_with, see_other};
+use crate::engine::{SilenceWritten, derived_id};
+use crate::ui::parts::frame::{Frame, after_write, page_with};
 use crate::ui::parts::when::When;
 
 /// Largest form, in bytes: encoding makes a text larger by half.
@@ -98,21 +99,29 @@ pub(crate) async fn post(
         return show(app, request, text, Some(found), status);
     }
 
-    let count = store(app, request, &mut found).await;
+    let (count, written) = store(app, request, &mut found).await;
     if found.wrong.is_empty() {
         let known = found.known;
-        return see_other(&format!("../silences?done=imported&count={count}&known={known}"));
+        let to = format!("../silences?done=imported&count={count}&known={known}");
+        return after_write(app, request, &to, written);
     }
 
     let verb = if count == 1 { "was" } else { "were" };
     found.wrong.sort_unstable();
     found.mistake = format!("{count} {verb} imported, the ones below were refused.");
+    if written.degraded {
+        found.mistake = format!("{} {}", found.mistake, wire::DEGRADED_WARNING);
+    }
     let status = if found.has_forbidden { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
     show(app, request, text, Some(found), status)
 }
 
 /// Returns the number of silences that were stored.
-async fn store(app: &App, request: &HttpRequest<'_>, found: &mut ImportedText) -> usize {
+async fn store(
+    app: &App,
+    request: &HttpRequest<'_>,
+    found: &mut ImportedText,
+) -> (usize, SilenceWritten) {
     let edits = futures_util::stream::iter(std::mem::take(&mut found.edits));
     let store = |(number, input)| async move {
         (number, app.engine.set_silence_as(request.actor, input).await)
@@ -120,14 +129,18 @@ async fn store(app: &App, request: &HttpRequest<'_>, found: &mut ImportedText) -
     let mut results = edits.map(store).buffered(STORED_TOGETHER);
 
     let mut count = 0;
+    let mut written = SilenceWritten::default();
     found.rows.clear();
     while let Some((number, result)) = results.next().await {
         match result {
-            Ok(_) => count += 1,
+            Ok(set) => {
+                count += 1;
+                written.degraded |= set.degraded;
+            }
             Err(mistake) => found.wrong.push((number, mistake.to_string())),
         }
     }
-    count
+    (count, written)
 }
 
 fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {

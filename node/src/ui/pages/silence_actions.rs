@@ -15,8 +15,8 @@ use super::silences::{STATES, ShownSilence, form, gone, link_to, shown};
 use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::SilenceError;
-use crate::ui::parts::frame::{Frame, error, page_with, see_other};
+use crate::engine::{SilenceError, SilenceWritten};
+use crate::ui::parts::frame::{Frame, after_write, error, page_with};
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::shown::ShownVersions;
 use crate::ui::parts::submission::Submission;
@@ -56,7 +56,7 @@ pub(crate) async fn one(
         return question;
     }
     match change(app, request, &submission, &form).await {
-        Ok(done) => see_other(&format!("../{to}?done={done}")),
+        Ok((done, written)) => after_write(app, request, &format!("../{to}?done={done}"), written),
         Err(SilenceError::NotFound) => gone(app, request),
         Err(mistake) => refused(app, request, &mistake),
     }
@@ -89,25 +89,30 @@ pub(crate) async fn bulk(
     }
 
     let (mut count, mut over, mut did) = (0, 0, "none");
-    let mut denial = None;
+    let mut written = SilenceWritten::default();
+    let mut refusal = None;
     for submission in &chosen {
         match change(app, request, submission, &form).await {
-            Ok("over") | Err(SilenceError::NotFound) => over += 1,
-            Ok(done) => (count, did) = (count + 1, done),
-            Err(mistake) if mistake.is_forbidden() => denial = Some(mistake),
-            Err(mistake) => return refused(app, request, &mistake),
+            Ok(("over", _)) | Err(SilenceError::NotFound) => over += 1,
+            Ok((done, one)) => {
+                (count, did) = (count + 1, done);
+                written.degraded |= one.degraded;
+            }
+            Err(mistake) => refusal = Some(mistake),
         }
     }
 
-    if let Some(denial) = denial {
+    if let Some(refusal) = refusal {
         let title = format!("{count} of {} silences were changed", form.all("id").count());
-        return error(app, request, status_of(&denial), &title, &denial.to_string());
+        return error(app, request, status_of(&refusal), &title, &refusal.to_string());
     }
-    see_other(&match (count, over) {
+
+    let to = match (count, over) {
         (0, 1..) => format!("{back}&done=over&count={over}"),
         (_, 0) => format!("{back}&done={did}&count={count}"),
         _ => format!("{back}&done={did}&count={count}&known={over}"),
-    })
+    };
+    after_write(app, request, &to, written)
 }
 
 /// `None` unless somebody else has changed a silence that the button would still act on.
@@ -154,15 +159,15 @@ async fn change(
     request: &HttpRequest<'_>,
     submission: &Submission,
     form: &Query<'_>,
-) -> Result<&'static str, SilenceError> {
+) -> Result<(&'static str, SilenceWritten), SilenceError> {
     let actor = visitor(request, form);
     if form.last("do") != "extend" {
         let was_over = submission.first().state(request.now) == State::Expired;
-        app.engine.expire_silences_as(&actor, &submission.ids()).await?;
-        return Ok(if was_over { "over" } else { "expired" });
+        let written = app.engine.expire_silences_as(&actor, &submission.ids()).await?;
+        return Ok((if was_over { "over" } else { "expired" }, written));
     }
 
     let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_hours(1));
-    let count = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
-    Ok(if count == 0 { "over" } else { "extended" })
+    let written = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
+    Ok(written.map_or(("over", SilenceWritten::default()), |written| ("extended", written)))
 }

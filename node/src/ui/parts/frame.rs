@@ -8,8 +8,8 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tocsin_cluster::ClusterStatus;
 use tocsin_core::rights::Role;
 use tocsin_service::health::Report;
-use tocsin_service::host;
 use tocsin_service::web::Body;
+use tocsin_service::{host, wire};
 
 use super::assets::{SCRIPT, STYLE};
 use super::banners::{Banner, banners};
@@ -17,6 +17,7 @@ use super::sse::PageVersions;
 use super::when::When;
 use crate::access::Actor;
 use crate::app::{App, HttpRequest};
+use crate::engine::SilenceWritten;
 use crate::gzip;
 use crate::health::called;
 
@@ -186,6 +187,32 @@ pub(crate) fn see_other(to: &str) -> Response<Body> {
         answer.headers_mut().insert(header::LOCATION, location);
     }
     answer
+}
+
+#[derive(Template)]
+#[template(path = "degraded.html", whitespace = "minimize")]
+struct DegradedPage<'a> {
+    f: Frame,
+    warning: &'static str,
+    to: &'a str,
+}
+
+/// Leads on from a form that has changed silences. The address is relative to the form's.
+///
+/// A degraded write first gets a page with its warning. A redirect could not carry the warning,
+/// because a button that acts in place does not follow redirects.
+pub(crate) fn after_write(
+    app: &App,
+    request: &HttpRequest<'_>,
+    to: &str,
+    written: SilenceWritten,
+) -> Response<Body> {
+    if !written.degraded {
+        return see_other(to);
+    }
+
+    let f = Frame::new(app, request, "", "");
+    page(request, &DegradedPage { f, warning: wire::DEGRADED_WARNING, to })
 }
 
 #[derive(Template)]

@@ -22,8 +22,8 @@ use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::SilenceError;
-use crate::ui::parts::frame::{error, forbidden, not_found, see_other};
+use crate::engine::{SilenceError, SilenceWritten};
+use crate::ui::parts::frame::{after_write, error, forbidden, not_found};
 use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{Submission, is_part};
 use fields::{field_of, read};
@@ -88,12 +88,12 @@ pub(crate) async fn post(
 
     let mut scoped = form.with_scope(app);
     let now = request.now;
-    let redirect = |stored: &str| {
+    let redirect = |stored: &str, written| {
         let (up, done) = if id.is_some() { ("../../", "updated") } else { ("../", "created") };
-        see_other(&format!("{up}silences/{stored}?done={done}"))
+        after_write(app, request, &format!("{up}silences/{stored}?done={done}"), written)
     };
     if let Some(earlier) = new_ids(&scoped).find_map(|id| app.engine.silence(&id)) {
-        return redirect(&earlier.id);
+        return redirect(&earlier.id, SilenceWritten::default());
     }
 
     scoped.mistakes.extend(list_as_host(app, &form).map(|text| ("matchers", text)));
@@ -132,7 +132,7 @@ pub(crate) async fn post(
     };
 
     match result {
-        Ok(set) => redirect(&set.id),
+        Ok(set) => redirect(&set.id, SilenceWritten { degraded: set.degraded }),
         Err(error) => {
             let status =
                 if error.is_forbidden() { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
