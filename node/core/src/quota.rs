@@ -20,7 +20,8 @@ pub struct Quota {
     /// The part for small consumers, which hold less than a tenth of this amount.
     reserve: usize,
     used: usize,
-    /// What large consumers have added beyond the common part. It does not use up the reserve.
+    /// What large consumers, a start or a reload have added beyond the common part. This amount
+    /// does not use up the reserve.
     overdraft: usize,
     /// See [`Quota::withhold`].
     withheld: usize,
@@ -39,7 +40,7 @@ pub struct QuotaUsage {
     pub withheld: usize,
     /// Whether only the reserve is left.
     pub is_full: bool,
-    /// The consumers that may not use the reserve and what they hold, the largest first.
+    /// The consumers that are never admitted to the reserve and what they hold, the largest first.
     pub large: Vec<(String, usize)>,
 }
 
@@ -63,12 +64,21 @@ impl Quota {
     }
 
     /// Whether this consumer may add `amount`.
+    ///
+    /// A hundred consumers that grow together are all small, and would empty the reserve between
+    /// them. A consumer may therefore use the reserve only while it holds less than a tenth of what
+    /// is left there. The rest stays free for the consumers that hold less, or nothing yet.
     pub fn admits(&self, consumer: &impl Consumer, amount: usize) -> bool {
-        let fits_reserve = self.used - self.overdraft + amount <= self.common + self.reserve;
-        self.has_room(amount) || (fits_reserve && self.is_small(consumer))
+        if self.has_room(amount) {
+            return true;
+        }
+
+        let free = (self.common + self.reserve).saturating_sub(self.used - self.overdraft);
+        let held = self.held.get(&consumer.id()).copied().unwrap_or(0);
+        amount <= free && !is_large(held, free.min(self.reserve))
     }
 
-    /// Whether this consumer holds little enough to use the reserve.
+    /// Whether this consumer holds less than a tenth of the whole reserve.
     pub fn is_small(&self, consumer: &impl Consumer) -> bool {
         !self.large_names.contains_key(&consumer.id())
     }
@@ -113,12 +123,18 @@ impl Quota {
         }
     }
 
-    /// After amounts were counted in any order: an excess over the limit is the largest consumer's.
-    pub fn restore_reserve(&mut self) {
-        if self.used > self.common + self.reserve {
-            let largest = self.usage().large.first().map_or(0, |(_, held)| *held);
-            self.overdraft = self.overdraft.max(largest.min(self.used - self.common));
-        }
+    /// How much of the reserve is taken.
+    #[must_use]
+    pub fn reserve_taken(&self) -> usize {
+        (self.used - self.overdraft).saturating_sub(self.common).min(self.reserve)
+    }
+
+    /// Counts all use beyond the common part as overdraft, except for `taken`.
+    ///
+    /// A start or a reload counts amounts that nobody has admitted. They must not take the reserve
+    /// away from the next small consumer, however many consumers they belong to.
+    pub fn restore_reserve(&mut self, taken: usize) {
+        self.overdraft = self.used.saturating_sub(self.common + taken);
     }
 
     /// Sets an amount that belongs to no consumer. Only large consumers have less room for it.
@@ -170,13 +186,35 @@ mod tests {
         std::iter::from_fn(add).count()
     }
 
-    #[test]
-    fn the_last_tenth_is_for_consumers_under_one_percent() {
-        let mut quota = Quota::new(1000);
-        let admitted = Vec::from_iter((0..12).map(|consumer| fill(&mut quota, consumer)));
+    /// What further consumers get, one after the other, until the reserve is empty.
+    fn drain_reserve(quota: &mut Quota) -> Vec<usize> {
+        (1000..).map(|consumer| fill(quota, consumer)).take_while(|got| *got > 0).collect()
+    }
 
-        assert_eq!(admitted, [900, 10, 10, 10, 10, 10, 10, 10, 10, 10, 10, 0]);
+    #[test]
+    fn the_last_tenth_is_for_consumers_that_hold_under_a_tenth_of_its_rest() {
+        let mut quota = Quota::new(1000);
+        assert_eq!(fill(&mut quota, 0), 900);
         assert_eq!(quota.usage().large[0], ("0".to_owned(), 900));
+
+        let admitted = drain_reserve(&mut quota);
+        assert_eq!(admitted[..4], [10, 9, 8, 7]);
+        assert_eq!(admitted.iter().sum::<usize>(), 100);
+    }
+
+    #[test]
+    fn many_consumers_that_grow_together_leave_room_for_a_new_one() {
+        for consumers in [100, 1_000, 5_000] {
+            let mut quota = Quota::new(100_000);
+            for consumer in (0..consumers).cycle().take(200_000) {
+                if quota.admits(&consumer, 1) {
+                    quota.add(&consumer, 1);
+                }
+            }
+
+            assert!(!quota.has_room(1));
+            assert!(fill(&mut quota, consumers) >= 10, "{consumers} consumers");
+        }
     }
 
     #[test]
@@ -184,17 +222,18 @@ mod tests {
         let mut quota = Quota::new(1000);
         (0..5000).for_each(|_| quota.add(&0, 1));
 
-        assert_eq!((0..20).map(|consumer| fill(&mut quota, consumer)).sum::<usize>(), 100);
+        assert_eq!(drain_reserve(&mut quota).iter().sum::<usize>(), 100);
     }
 
     #[test]
-    fn small_consumers_that_load_after_a_runaway_leave_the_reserve_free() {
+    fn amounts_that_nobody_has_admitted_leave_the_reserve_as_it_was() {
         let mut quota = Quota::new(1000);
-        (0..1200).for_each(|_| quota.add(&0, 1));
-        (100..400).for_each(|consumer| quota.add(&consumer, 1));
-        quota.restore_reserve();
+        (0..930).for_each(|consumer| quota.add(&consumer, 1));
+        let taken = quota.reserve_taken();
 
-        assert_eq!((0..20).map(|consumer| fill(&mut quota, consumer)).sum::<usize>(), 100);
+        (0..930).for_each(|consumer| quota.add(&consumer, 1));
+        quota.restore_reserve(taken);
+        assert_eq!(drain_reserve(&mut quota).iter().sum::<usize>(), 70);
     }
 
     #[test]

@@ -26,6 +26,7 @@ use super::handle::Handle;
 use super::state::groups::dispatch::GroupingContext;
 use super::state::milestones::MigrationWait;
 use super::state::{ReloadRequest, Shared, event_data};
+use super::tables::alerts::TakenReserves;
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::FileSilences;
 use super::write::heartbeats::Heartbeats;
@@ -216,10 +217,6 @@ impl Engine {
 
     fn make_groups(&self) {
         self.shared.tables.alerts.trust_clock();
-        self.shared.tables.alerts.with_quotas(|quotas| {
-            quotas.count.restore_reserve();
-            quotas.bytes.restore_reserve();
-        });
         self.shared.learn_when_up();
         self.shared.note_first_start();
         self.shared.tables.ledgers.take_changed();
@@ -230,7 +227,8 @@ impl Engine {
             self.shared.owe_missed(since);
         }
         let was_down = self.shared.down_since().is_some();
-        self.rebuild(if was_down { Occasion::Load } else { Occasion::Join });
+        let occasion = if was_down { Occasion::Load } else { Occasion::Join };
+        self.rebuild(occasion, TakenReserves::default());
         self.shared.evict();
 
         self.shared.dispatch.set_started();
@@ -258,10 +256,13 @@ impl Engine {
         }
     }
 
-    fn rebuild(&self, occasion: Occasion) {
+    /// Puts all alerts into new groups, and charges the alerts anew. Whatever they cost now, they
+    /// take no more of the reserves than was `taken` before.
+    fn rebuild(&self, occasion: Occasion, taken: TakenReserves) {
         self.shared.store_expiries(None);
         let active = self.shared.active.load_full();
         self.shared.dispatch.rebuild(&self.grouping(&active), occasion);
+        self.shared.tables.alerts.with_quotas(|quotas| quotas.restore_reserves(taken));
         report_removed(&self.shared, &active);
     }
 
@@ -354,12 +355,13 @@ impl Engine {
             LoopEvent::Turn(TurnChange::Failed(key)) => self.peer_failed(group_key_of(&key)),
             LoopEvent::Turn(TurnChange::Ranks) => self.deliveries.peer_progressed(None, PEER_DELAY),
             LoopEvent::Reload((active, done)) => {
+                let taken = self.shared.tables.alerts.with_quotas(|quotas| quotas.taken_reserves());
                 let old = self.shared.activate(active);
                 self.update_file_silences();
                 if self.shared.waiting_groups.load().route.is_some() {
                     self.shared.plan_waiting_groups();
                 }
-                self.rebuild(Occasion::Load);
+                self.rebuild(Occasion::Load, taken);
                 old.stop.cancel();
                 self.deliveries.clear(&self.shared.active.load());
                 // The request for the reload may be gone.

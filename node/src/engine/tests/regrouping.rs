@@ -125,3 +125,44 @@ async fn a_storm_of_many_small_consumers_waits_too() {
     world.until(&[&node], |node| groups(node) > 0).await;
     assert!((1_000..1_800).contains(&groups(&node)), "{}", groups(&node));
 }
+
+/// A hundred rules or more, none of which is large, have more alerts than their groups would allow.
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_many_rules_keeps_out_no_other_rule_also_after_a_start() {
+    let rule_alerts = |round: usize| {
+        let alert = |rule| input(&format!("R{rule}/{round}{}", "x".repeat(4_000)), epoch());
+        Vec::from_iter((0..200).map(alert))
+    };
+    let grouped_by_alert = CONFIG.replace("MORE", "{receiver: hook, group_by: ['...']}");
+
+    for is_regrouped_at_start in [false, true] {
+        let world = World::new().await;
+        world.configure(&match is_regrouped_at_start {
+            true => CONFIG.replace("MORE", ORDINARY),
+            false => grouped_by_alert.clone(),
+        });
+
+        let mut node = world.node_on_disk_with("one", options(&world)).await;
+        for round in 0..8 {
+            node.handle.post_alerts(ApiVersion::V2, rule_alerts(round)).await;
+            world.until(&[&node], |node| node.shared.tables.alerts.changed_len() == 0).await;
+        }
+        if is_regrouped_at_start {
+            node.stop().await;
+            world.configure(&grouped_by_alert);
+            node = world.node_on_disk_with("one", options(&world)).await;
+            world.until(&[&node], |node| groups(node) > 0).await;
+        }
+
+        // The storm goes on until nothing more of it gets in.
+        for round in 8..12 {
+            node.handle.post_alerts(ApiVersion::V2, rule_alerts(round)).await;
+        }
+        assert!(node.shared.limit(LimitKind::Memory).usage.is_full);
+
+        let only_alert = format!("Small/{}", "x".repeat(8_000));
+        assert_eq!(node.fire(&[&only_alert]).await.invalid, [""; 0]);
+        world.run(&[&node], hms(0, 0, 30)).await;
+        assert_eq!(world.heard(), [format!("30 /a: firing {only_alert}")]);
+    }
+}

@@ -39,6 +39,7 @@ use super::notified::NotifiedTable;
 use super::order::{self, SortKeys};
 
 use quotas::AlertQuotas;
+pub(in crate::engine) use quotas::TakenReserves;
 pub use slot::AlertRef;
 
 use slots::AlertSlots;

@@ -13,7 +13,24 @@ pub(in crate::engine) struct AlertQuotas {
     pub(in crate::engine) teams: Arc<LoadedTeams>,
 }
 
+/// How much is taken of the reserve of each quota. The default is nothing.
+#[derive(Clone, Copy, Default)]
+pub(in crate::engine) struct TakenReserves {
+    count: usize,
+    bytes: usize,
+}
+
 impl AlertQuotas {
+    pub(in crate::engine) fn taken_reserves(&self) -> TakenReserves {
+        TakenReserves { count: self.count.reserve_taken(), bytes: self.bytes.reserve_taken() }
+    }
+
+    /// See [`Quota::restore_reserve`].
+    pub(in crate::engine) fn restore_reserves(&mut self, taken: TakenReserves) {
+        self.count.restore_reserve(taken.count);
+        self.bytes.restore_reserve(taken.bytes);
+    }
+
     /// Counts a change in the size of an alert's record. A size of 0 is no record.
     pub(super) fn resize(&mut self, labels: &dyn Lookup, before: usize, after: usize) {
         if before == after {
