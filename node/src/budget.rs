@@ -1,4 +1,7 @@
-//! How `--memory.limit` is divided. Each share is compared with estimates of its memory.
+//! The shares of `--memory.limit`. Each share is a separate cap on an estimate of some memory.
+//!
+//! The shares add up to about 1.7 times the budget. That is safe because the estimates assume the
+//! worst case, such as that every integration fails, and the shares are not all full at once.
 
 use std::fmt;
 use std::str::FromStr;

@@ -58,6 +58,10 @@ impl Request {
         Self { body: body.into(), ..request }
     }
 
+    pub(crate) fn body_len(&self) -> usize {
+        self.body.len()
+    }
+
     /// Sets a header.
     #[must_use]
     pub fn header(mut self, name: HeaderName, value: HeaderValue) -> Self {
@@ -96,7 +100,8 @@ impl Request {
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    pub(crate) headers: HeaderMap,
+    /// The response's headers.
+    pub headers: HeaderMap,
     /// Whether the response has come through a proxy that may have made it.
     pub(crate) is_forwarded: bool,
     /// `Content-Type` as sent, or empty.

@@ -36,6 +36,7 @@ pub use integrations::{KINDS, Settings};
 pub use receiver::{Integration, Receiver};
 pub(crate) use support::call::{hash as group_id, hex};
 pub use support::card_counts::CardCounts;
+pub use support::charge::MemoryCharge;
 pub use support::preview::FieldPreview;
 pub use support::purpose::Purpose;
 pub(crate) use support::waits::WAIT_MAX;
@@ -101,8 +102,8 @@ pub(crate) trait Notify: Sized {
         None
     }
 
-    /// Makes one attempt. It builds its whole message before its first request, where a rehearsal
-    /// stops; [`Call::check_wait`] comes before that request.
+    /// Makes one attempt. It renders its whole message, calls [`Call::check_wait`], and then
+    /// [commits](Call::commit) the call. A rehearsal stops at the first request.
     /// # Errors
     /// [`SendError::retry`] says whether another attempt may succeed.
     fn send(&self, call: Call<'_>) -> impl Future<Output = Result<Sent, SendError>> + Send;
@@ -342,6 +343,8 @@ pub struct Batch {
     pub receiver_data: ReceiverData,
     /// What readers must know besides the alerts.
     pub situation: Situation,
+    /// The memory that the attempt is charged for, which shrinks once the message is rendered.
+    pub charge: Option<Arc<MemoryCharge>>,
 }
 
 /// A notification that the receiver has accepted.
@@ -480,13 +483,12 @@ impl Notifier {
         mut batch: Batch,
     ) -> Result<Result<Sent, SendError>, Batch> {
         let Some(budget) = self.budgets.take() else { return Err(batch) };
-        let place = Arc::new(RenderPlace::inline(&budget));
         let alerts = std::mem::take(&mut batch.alerts);
-        let call = self.call(context, &batch, alerts).rendered_at(&place);
-        let alerts = Arc::clone(&call.data.alerts);
+        let call = self.call(context, &batch, alerts).with_purpose(self.parts.purpose);
+        let place = Arc::new(RenderPlace::inline(&budget, &call.data.alerts));
 
-        let result = self.attempt(call.with_purpose(self.parts.purpose)).await;
-        if place.is_interrupted() {
+        let result = self.attempt(call.rendered_at(Arc::clone(&place))).await;
+        if let Some(alerts) = place.interrupted_alerts() {
             self.budgets.note_spent(&budget);
             return Err(Batch { alerts: alerts.to_vec(), ..batch });
         }
@@ -506,9 +508,9 @@ impl Notifier {
         mut batch: Batch,
         purpose: Purpose,
     ) -> Result<Sent, SendError> {
-        let place = Arc::new(RenderPlace::InTurn(self.rendering_turn().await.into()));
+        let place = Arc::new(RenderPlace::InTurn { _turn: self.rendering_turn().await });
         let alerts = std::mem::take(&mut batch.alerts);
-        let call = self.call(context, &batch, alerts).rendered_at(&place);
+        let call = self.call(context, &batch, alerts).rendered_at(place);
 
         self.attempt(call.with_purpose(purpose)).await
     }

@@ -18,6 +18,7 @@ use super::claim::{Permission, turns};
 use super::fallback::Watch;
 use super::overdue::ResponseTimes;
 use super::record::RecordedAttempt;
+use super::share::AttemptMemory;
 use super::slots::Slot;
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::active::integration::ActiveIntegration;
@@ -27,17 +28,13 @@ use crate::engine::state::ledgers::LedgerView;
 use crate::engine::state::losses::LossKind;
 use crate::events::{self, EventData, NotifiedAlert};
 use crate::message::{Alert, Kv, Situation};
-use crate::notify::{self, Context, Sent};
+use crate::notify::{self, Context, MemoryCharge, Sent};
 use crate::trace::{Kind, Span};
 
 /// Time for a request under way when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 /// A request that fails after this time or later has hung.
 const HUNG_AFTER: Duration = Duration::from_secs(3);
-
-/// A message about a larger group, which has about a hundred ordinary alerts, needs a share of the
-/// memory budget and is rendered on another thread.
-const SMALL_GROUP_MAX_BYTES: usize = 256 << 10;
 
 pub(super) struct AttemptTask {
     pub(super) flush: Arc<Flush>,
@@ -51,8 +48,7 @@ pub(super) struct AttemptTask {
     pub(super) response_times: Arc<ResponseTimes>,
     pub(super) slot: Arc<Slot>,
     pub(super) series: Option<Box<Series>>,
-    /// See [`group_bytes`].
-    pub(super) group_bytes: usize,
+    pub(super) memory: AttemptMemory,
 }
 
 /// What the attempts share that count as one notification.
@@ -188,18 +184,10 @@ pub(super) fn due(
     (!waits).then_some(content)
 }
 
-/// The memory of a message that lists all alerts of the group.
-pub(super) fn group_bytes(Flush { shared, batch, .. }: &Flush) -> usize {
-    let mut bytes = 0;
-    shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
-        bytes += alert.size().message_bytes();
-    });
-    bytes
-}
-
 impl AttemptTask {
-    pub(super) async fn run(mut self) -> AttemptReport {
-        let outcome = AssertUnwindSafe(self.attempt()).catch_unwind().await.unwrap_or_else(|_| {
+    pub(super) async fn run(mut self, charge: MemoryCharge) -> AttemptReport {
+        let attempt = AssertUnwindSafe(self.attempt(Arc::new(charge)));
+        let outcome = attempt.catch_unwind().await.unwrap_or_else(|_| {
             error!(
                 group_key = %self.flush.batch.key,
                 "notification attempt panicked, will retry at the next group interval; report this \
@@ -211,18 +199,19 @@ impl AttemptTask {
         AttemptReport { flush: self.flush, series: self.series, outcome }
     }
 
-    async fn attempt(&mut self) -> AttemptOutcome {
+    async fn attempt(&mut self, attempt_charge: Arc<MemoryCharge>) -> AttemptOutcome {
         let flush = Arc::clone(&self.flush);
-        let bytes = self.group_bytes;
-        let is_large = bytes > SMALL_GROUP_MAX_BYTES;
-        let mut memory = None;
-        if is_large {
-            memory =
-                Box::pin(flush.shared.messages.reserve(self.integration().slots_key, bytes)).await;
-            if memory.is_none() {
-                return AttemptOutcome::NotPermitted;
-            }
-        }
+        let AttemptMemory { rendering_bytes, lasting_bytes } = self.memory;
+
+        // The charge of a small attempt includes its message.
+        let message_charge = if self.memory.is_large() {
+            let slots_key = self.integration().slots_key;
+            let room = flush.shared.messages.reserve(slots_key, rendering_bytes, lasting_bytes);
+            let Some(charge) = Box::pin(room).await else { return AttemptOutcome::NotPermitted };
+            Arc::new(charge)
+        } else {
+            Arc::clone(&attempt_charge)
+        };
 
         let cluster = &flush.shared.cluster;
         cluster.wait_caught_up().await;
@@ -246,10 +235,9 @@ impl AttemptTask {
         let Content { urgency, is_partial, .. } = attempt.content;
         let shape = Shape::of(&attempt.content);
         let began = Instant::now();
-        let result = Box::pin(self.send(&mut attempt, &permission, is_large)).await;
+        let result = Box::pin(self.send(&mut attempt, &permission, message_charge)).await;
         let duration = began.elapsed();
         let has_hung = result.is_err() && duration >= HUNG_AFTER;
-        drop(memory);
 
         let result = match result {
             Ok(mut sent) => {
@@ -272,11 +260,6 @@ impl AttemptTask {
         &self.flush.integrations()[self.index]
     }
 
-    /// The memory of the message, unless that is large and so has another share.
-    pub(super) fn small_message_bytes(&self) -> usize {
-        if self.group_bytes > SMALL_GROUP_MAX_BYTES { 0 } else { self.group_bytes }
-    }
-
     /// False if a peer's attempt has failed while this node asked: another node may be next now.
     fn keeps_turn(&self) -> bool {
         let asked_for = self.decided_at.elapsed();
@@ -295,7 +278,7 @@ impl AttemptTask {
         &mut self,
         attempt: &mut RecordedAttempt,
         permission: &Permission,
-        is_large: bool,
+        charge: Arc<MemoryCharge>,
     ) -> Result<Sent, SendError> {
         let expired = attempt.group.expired_fingerprints(&attempt.content);
         let mut alerts = attempt.group.take_texts(&attempt.content, attempt.at);
@@ -312,6 +295,7 @@ impl AttemptTask {
                 expired,
                 ..self.situation(attempt)
             },
+            charge: Some(charge),
         };
         let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
         let series = match series {
@@ -326,7 +310,7 @@ impl AttemptTask {
             .with("alerting.alerts.count", batch.alerts.len())
             .telling(integration.kind);
 
-        let request = self.request(&series.context, &span, batch, is_large).boxed();
+        let request = self.request(&series.context, &span, batch).boxed();
 
         let began = Instant::now();
         let age = || series.context.request_age(began);
@@ -388,10 +372,9 @@ impl AttemptTask {
         context: &Arc<Context>,
         span: &Span,
         mut batch: notify::Batch,
-        is_large: bool,
     ) -> Result<Sent, SendError> {
         let notifier = Arc::clone(&self.integration().notifier);
-        if !is_large {
+        if !self.memory.is_large() {
             batch = match span.scope(notifier.send_if_cheap(context, batch)).await {
                 Ok(result) => return result,
                 Err(unsent) => unsent,

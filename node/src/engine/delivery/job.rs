@@ -12,15 +12,14 @@ use tocsin_service::host::random_unit;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::attempt::{
-    AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due, group_bytes,
-};
+use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
 use super::claim::turns;
 use super::fallback::{Stall, Watch, has_fallback, record_stall, time_to_deadline};
 use super::order::Class;
 use super::overdue::{OVERDUE_MIN, ResponseTimes};
 use super::progress::{Next, Position, Progress, Retryable, Standing};
 use super::retry::GiveUp;
+use super::share::AttemptMemory;
 use super::slots::Slot;
 use super::tally::Tally;
 use crate::engine::active::integration::ActiveIntegration;
@@ -174,7 +173,7 @@ impl Job {
             response_times,
             slot,
             series: self.tally.series.take(),
-            group_bytes: group_bytes(&self.flush),
+            memory: AttemptMemory::of_group(&self.flush),
         }
     }
 

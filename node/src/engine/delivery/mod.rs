@@ -104,11 +104,14 @@ pub(super) enum Finished {
         id: DeliveryId,
         slots_key: u64,
         slot: Arc<Slot>,
-        message_bytes: usize,
         report: AttemptReport,
     },
     /// `group` is `None` after a panic.
-    Evaluation { id: DeliveryId, flush: Arc<Flush>, group: Option<GroupContent> },
+    Evaluation {
+        id: DeliveryId,
+        flush: Arc<Flush>,
+        group: Option<GroupContent>,
+    },
 }
 
 impl Deliveries {
@@ -341,8 +344,7 @@ impl Deliveries {
 
     pub(super) fn conclude(&mut self, task: Finished) {
         match task {
-            Finished::Attempt { id, slots_key, slot, message_bytes, report } => {
-                self.memory.remove(message_bytes);
+            Finished::Attempt { id, slots_key, slot, report } => {
                 self.conclude_attempt(id, slots_key, &slot, report);
             }
             Finished::Evaluation { id, flush, group } => {
@@ -545,11 +547,10 @@ impl Deliveries {
             delivery.stage = Stage::Running;
             let attempt =
                 delivery.job.attempt(Arc::clone(&slots.response_times), Arc::clone(&slot));
-            let message_bytes = attempt.small_message_bytes();
-            self.memory.add(message_bytes);
+            let charge = self.memory.charge(attempt.memory);
             self.tasks.spawn(async move {
-                let report = attempt.run().await;
-                Finished::Attempt { id, slots_key: key, slot, message_bytes, report }
+                let report = attempt.run(charge).await;
+                Finished::Attempt { id, slots_key: key, slot, report }
             });
         }
 

@@ -48,7 +48,7 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) refusals: Refusals,
     pub(in crate::engine) losses: Losses,
-    pub(in crate::engine) messages: MessageBudget,
+    pub(in crate::engine) messages: Arc<MessageBudget>,
     pub(in crate::engine) waiting_groups: ArcSwap<WaitingGroups>,
     /// Its one permit is held during work on a large group.
     pub(in crate::engine) large_groups: Arc<Semaphore>,
@@ -82,7 +82,10 @@ impl Shared {
         tables.alerts.set_quotas(options.alerts_max, options.memory.alerts(), teams);
         let shared = Self {
             refusals: Refusals::new(cluster.registry()),
-            messages: MessageBudget::new(options.memory.messages(), options.memory.one_message()),
+            messages: Arc::new(MessageBudget::new(
+                options.memory.messages(),
+                options.memory.one_message(),
+            )),
             waiting_groups: ArcSwap::default(),
             uptime: Uptime::new(clock.now()),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),

@@ -427,3 +427,47 @@ receivers:
 
     assert_eq!(world.heard(), ["90 /a: firing Small/a"]);
 }
+
+/// Each team's message is large, and together they would fill the share while they are rendered.
+#[tokio::test(start_paused = true)]
+async fn hanging_requests_for_large_groups_delay_no_large_page() {
+    const TEAMS: usize = 30;
+    let hanging = format!("'http://{HANGING}/'");
+    let group = |name: &str| {
+        let text = Labels::from([("description", "x".repeat(4_000))]);
+        let alert = |at| AlertInput {
+            annotations: text.clone(),
+            ..input(&format!("{name}/{at}"), epoch())
+        };
+        Vec::from_iter((0..30).map(alert))
+    };
+
+    for integration in [
+        format!("slack_configs: [{{api_url: {hanging}, channel: a}}]"),
+        format!("webhook_configs: [url: {hanging}]"),
+        format!("jira_configs: [{{api_url: {hanging}, project: A, issue_type: Bug}}]"),
+    ] {
+        let routes =
+            (0..TEAMS).map(|at| format!("{{matchers: [alertname=T{at}], receiver: t{at}}}"));
+        let receivers = (0..TEAMS).map(|at| format!("{{name: t{at}, {integration}}}"));
+        let world = World::new().await;
+        world.configure(&format!(
+            "route: {{receiver: pager, routes: [{}]}}\n\
+             receivers: [{{name: pager, webhook_configs: [url: URL/a]}}, {}]",
+            Vec::from_iter(routes).join(", "),
+            Vec::from_iter(receivers).join(", "),
+        ));
+        let options = Options { memory: "102MiB".parse().unwrap(), ..world.options() };
+        let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+        for team in 0..TEAMS {
+            assert_eq!(post(&node, group(&format!("T{team}"))).await, "");
+        }
+        world.run(&[&node], hms(0, 0, 2)).await;
+        assert_eq!(post(&node, group("HostDown")).await, "");
+        world.run(&[&node], hms(0, 0, 31)).await;
+
+        let seconds = Vec::from_iter(world.sink.take().iter().map(|heard| heard.second));
+        assert_eq!(seconds, [32], "{integration}");
+    }
+}

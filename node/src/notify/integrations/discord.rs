@@ -123,24 +123,25 @@ impl Notify for Sender {
         }
 
         let content = call.title("content", &config.content);
-        self.post(&call, call.cut_body("content", &content, CONTENT_MAX), vec![embed]).await
+        let content = call.cut_body("content", &content, CONTENT_MAX);
+        self.post(call, content, vec![embed]).await
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
-        self.post(&call, line, Vec::new()).await
+        self.post(call, line, Vec::new()).await
     }
 }
 
 impl Sender {
     async fn post(
         &self,
-        call: &Call<'_>,
+        call: Call<'_>,
         content: String,
         embeds: Vec<Embed>,
     ) -> Result<Sent, SendError> {
         let config = &self.config;
         let username = call.cut_value("username", &config.username, USERNAME_MAX);
-        let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar(call) };
+        let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar(&call) };
 
         let mut url = call.read_url("webhook_url", &config.webhook_url).await?;
         // Without `wait`, Discord answers 204 even if it fails to save the message.

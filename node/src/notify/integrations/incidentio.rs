@@ -130,7 +130,7 @@ impl Notify for Sender {
         let url = call.read_url("url", &self.config.url).await?;
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, body);
-        let answer = call.within(self.timeout(), call.send(&self.client, request)).await?;
+        let answer = call.send_within(self.timeout(), &self.client, request).await?;
         if !answer.success() {
             return Err(answer.failure(&detail(&answer.body)));
         }

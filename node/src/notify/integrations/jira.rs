@@ -7,7 +7,7 @@ use http::Method;
 use http::header::{ACCEPT_LANGUAGE, HeaderValue};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tocsin_core::notification::Pace;
 use tocsin_core::time;
 use tocsin_go::quote::quoted;
@@ -24,6 +24,7 @@ use crate::message::Dialect;
 use crate::message::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
+use crate::notify::support::exchange::Exchange;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
@@ -220,22 +221,23 @@ impl Notify for Sender {
         call.check_wait(&self.client, &self.config.api_url)?;
         let label = format!("ALERT{{{}}}", call.hash());
         let project = call.exact("project", &self.config.project)?;
-        if call.only_builds() {
-            // The search, where building stops, comes before the issue.
-            self.fields(&call, &label, call.fires())?;
-        }
 
-        let key = match self.find(&call, &project, &label).await? {
+        // Only the search shows which fields are needed, and a wrong field fails only if it is.
+        let fields = self.fields(&call, &label);
+        let fields = if call.only_builds() { Ok(fields?) } else { fields };
+        let exchange = call.commit(fields.as_ref().map_or(0, RenderedFields::held_bytes))?;
+
+        let key = match self.find(&exchange, &project, &label).await? {
             Some(issue) => {
-                let fields = self.fields(&call, &label, false)?;
                 let url = self.url(&format!("issue/{}", issue.key));
-                self.change(&call, Method::PUT, url, &json!({"fields": fields})).await?;
-                self.transition(&call, &issue).await?;
+                let body = json!({"fields": fields?.for_update});
+                self.change(&exchange, Method::PUT, url, &body).await?;
+                self.transition(&exchange, &issue).await?;
                 issue.key
             }
-            None if call.fires() => {
-                let body = json!({"fields": self.fields(&call, &label, true)?});
-                let answer = self.change(&call, Method::POST, self.url("issue"), &body).await?;
+            None if exchange.fires => {
+                let body = json!({"fields": fields?.into_new_issue()});
+                let answer = self.change(&exchange, Method::POST, self.url("issue"), &body).await?;
                 // The issue exists even if the answer breaks off; the search will find it.
                 json::read::<Issue>(&answer.body).unwrap_or_default().key
             }
@@ -251,28 +253,28 @@ impl Sender {
     /// so it is believed only if none is known.
     async fn find(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         project: &str,
         label: &str,
     ) -> Result<Option<Issue>, SendError> {
-        let data = &call.batch.receiver_data;
+        let data = &exchange.batch.receiver_data;
         let kept = kept_text(data, ISSUE).filter(|_| kept_text(data, PROJECT) == Some(project));
         if let Some(key) = kept
-            && let Some(issue) = self.read(call, key, label).await?
+            && let Some(issue) = self.read(exchange, key, label).await?
         {
             return Ok(Some(issue));
         }
-        let mut found = self.search(call, label).await?.issues;
+        let mut found = self.search(exchange, project, label).await?.issues;
         found.retain(|issue| Some(issue.key.as_str()) != kept);
         if let [first, _, ..] = &found[..] {
             warn!(
-                group_key = %call.context.group_key,
+                group_key = %exchange.context.group_key,
                 issue = first.key,
                 "several Jira issues match the alert group; using the first one"
             );
         }
         match found.into_iter().next() {
-            Some(issue) if kept.is_some() => self.read(call, &issue.key, label).await,
+            Some(issue) if kept.is_some() => self.read(exchange, &issue.key, label).await,
             first => Ok(first),
         }
     }
@@ -280,13 +282,13 @@ impl Sender {
     /// The issue as it is now, if it exists and meets the conditions of the search.
     async fn read(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         key: &str,
         label: &str,
     ) -> Result<Option<Issue>, SendError> {
         let mut url = self.url(&format!("issue/{key}"));
         url.set_query(Some("fields=status,labels,resolution,resolutiondate"));
-        let issue: Issue = match self.ask(call, Method::GET, url, None::<&()>).await {
+        let issue: Issue = match self.ask(exchange, Method::GET, url, None::<&()>).await {
             Err(SendError::Refused { reason: FailureReason::ClientError, .. }) => return Ok(None),
             answer => decode(&answer?)?,
         };
@@ -297,11 +299,11 @@ impl Sender {
                 .resolution
                 .iter()
                 .any(|one| one.id == wont_fix || one.name.to_lowercase() == wont_fix);
-        let is_over = match self.reopen_minutes(call) {
+        let is_over = match self.reopen_minutes(exchange) {
             Some(minutes) => fields
                 .resolutiondate
                 .parse()
-                .is_ok_and(|at: Timestamp| minutes * 60 < time::since(call.now, at).as_secs()),
+                .is_ok_and(|at: Timestamp| minutes * 60 < time::since(exchange.now, at).as_secs()),
             None => fields.status.iter().any(|status| status.category.key == "done"),
         };
         // Jira also finds a moved issue by its former key, but refuses our edits in another
@@ -311,38 +313,43 @@ impl Sender {
     }
 
     /// For how long after its end this notification would open an issue again.
-    fn reopen_minutes(&self, call: &Call<'_>) -> Option<u64> {
+    fn reopen_minutes(&self, exchange: &Exchange<'_>) -> Option<u64> {
         let minutes = self.config.reopen_duration.as_secs() / 60;
-        (call.fires() && !self.config.reopen_transition.is_empty() && minutes > 0)
+        (exchange.fires && !self.config.reopen_transition.is_empty() && minutes > 0)
             .then_some(minutes)
     }
 
-    async fn search(&self, call: &Call<'_>, label: &str) -> Result<SearchResult, SendError> {
-        let jql = self.jql(call, label)?;
+    async fn search(
+        &self,
+        exchange: &Exchange<'_>,
+        project: &str,
+        label: &str,
+    ) -> Result<SearchResult, SendError> {
+        let jql = self.jql(exchange, project, label);
         let search = Search { fields: ["status"], jql: &jql, max_results: 2 };
-        let answer = self.ask(call, Method::POST, self.search_url()?, Some(&search)).await?;
+        let answer = self.ask(exchange, Method::POST, self.search_url()?, Some(&search)).await?;
         decode(&answer)
     }
 
-    fn jql(&self, call: &Call<'_>, label: &str) -> Result<String, SendError> {
+    fn jql(&self, exchange: &Exchange<'_>, project: &str, label: &str) -> String {
         let config = &self.config;
         let mut jql = String::new();
         if !config.wont_fix_resolution.is_empty() {
             let quoted = quoted(&config.wont_fix_resolution);
             let _ = write!(jql, "(resolution is EMPTY or resolution != {quoted}) and ");
         }
-        if let Some(minutes) = self.reopen_minutes(call) {
+        if let Some(minutes) = self.reopen_minutes(exchange) {
             let _ = write!(jql, "(resolutiondate is EMPTY OR resolutiondate >= -{minutes}m) and ");
         } else {
             jql.push_str("statusCategory != Done and ");
         }
-        let project = quoted(&call.exact("project", &config.project)?);
+        let project = quoted(project);
         let label = quoted(label);
         let _ = write!(
             jql,
             "project={project} and labels={label} order by status ASC,resolutiondate DESC"
         );
-        Ok(jql)
+        jql
     }
 
     /// Jira's cloud has its search only in version 3 of the API.
@@ -370,29 +377,35 @@ impl Sender {
         url
     }
 
-    /// Fields of the issue; an update leaves out those without `enable_update`.
-    fn fields(&self, call: &Call<'_>, label: &str, create: bool) -> Result<Value, SendError> {
+    /// Renders each field once, for both an update and a new issue.
+    fn fields(&self, call: &Call<'_>, label: &str) -> Result<RenderedFields, SendError> {
         let config = &self.config;
-        let mut fields = serde_json::Map::new();
-        let mut set = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        set("project", json!({"key": call.exact("project", &config.project)?}));
+        let may_create = call.fires();
+        let mut fields = RenderedFields::default();
+
+        fields.set("project", json!({"key": call.exact("project", &config.project)?}));
         let issue_type = call.exact("issue_type", &config.issue_type)?;
         if !is_blank(&issue_type) {
-            set("issuetype", json!({"name": issue_type}));
-        } else if create {
-            set("issuetype", json!({"name": call.replaced("issue_type", "Task")}));
+            fields.set("issuetype", json!({"name": issue_type}));
+        } else if may_create {
+            let issue_type = json!({"name": call.replaced("issue_type", "Task")});
+            fields.only_for_new.insert("issuetype".to_owned(), issue_type);
         }
-        if create || config.summary.enable_update {
+
+        if may_create || config.summary.enable_update {
             let summary = one_line(
                 &call.required("summary", call.title("summary", &config.summary.template)),
             );
-            set("summary", json!(call.cut_title("summary", &summary, SUMMARY_MAX)));
+            let summary = json!(call.cut_title("summary", &summary, SUMMARY_MAX));
+            fields.part(config.summary.enable_update).insert("summary".to_owned(), summary);
         }
-        if (create || config.description.enable_update)
+        if (may_create || config.description.enable_update)
             && let Some(description) = self.description(call)
         {
-            set("description", description);
+            let part = fields.part(config.description.enable_update);
+            part.insert("description".to_owned(), description);
         }
+
         let mut labels = vec![label.to_owned()];
         for template in &config.labels {
             // A label is one word.
@@ -401,15 +414,15 @@ impl Sender {
             labels.extend((!word.is_empty()).then(|| call.cut_value("labels", &word, LABEL_MAX)));
         }
         labels.sort();
-        set("labels", json!(labels));
+        fields.set("labels", json!(labels));
         let priority = one_line(&call.optional("priority", &config.priority));
         if !priority.is_empty() {
-            set("priority", json!({ "name": priority }));
+            fields.set("priority", json!({ "name": priority }));
         }
         for (name, value) in &config.fields {
-            fields.insert(call.exact("fields", name)?, call.tree("fields", value)?);
+            fields.set(&call.exact("fields", name)?, call.tree("fields", value)?);
         }
-        Ok(Value::Object(fields))
+        Ok(fields)
     }
 
     /// A text for version 2 of the API, a JSON document for version 3; nothing when empty.
@@ -441,10 +454,10 @@ impl Sender {
         (!text.is_empty()).then(|| json!({"type": "doc", "version": 1, "content": [paragraph]}))
     }
 
-    async fn transition(&self, call: &Call<'_>, issue: &Issue) -> Result<(), SendError> {
+    async fn transition(&self, exchange: &Exchange<'_>, issue: &Issue) -> Result<(), SendError> {
         let status = issue.fields.as_ref().and_then(|fields| fields.status.as_ref());
         let Some(status) = status else { return Ok(()) };
-        let name = match (call.fires(), status.category.key == "done") {
+        let name = match (exchange.fires, status.category.key == "done") {
             (true, true) => &self.config.reopen_transition,
             (false, false) => &self.config.resolve_transition,
             _ => return Ok(()),
@@ -453,7 +466,7 @@ impl Sender {
             return Ok(());
         }
         let url = self.url(&format!("issue/{}/transitions", issue.key));
-        let answer = self.ask(call, Method::GET, url.clone(), None::<&()>).await?;
+        let answer = self.ask(exchange, Method::GET, url.clone(), None::<&()>).await?;
         let known: Transitions = decode(&answer)?;
         let Some(transition) = known.transitions.iter().find(|one| one.name == *name) else {
             let offered = Vec::from_iter(known.transitions.iter().map(|one| &one.name));
@@ -464,46 +477,75 @@ impl Sender {
             return Err(SendError::refused(what, FailureReason::Other));
         };
         let body = json!({"transition": {"id": transition.id}});
-        self.change(call, Method::POST, url, &body).await.map(drop)
+        self.change(exchange, Method::POST, url, &body).await.map(drop)
     }
 
     /// Sends a request that changes nothing.
     async fn ask(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         method: Method,
         url: Url,
         body: Option<&impl Serialize>,
     ) -> Result<Answer, SendError> {
         let body = body.map_or_else(|| Ok(Vec::new()), json::body)?;
-        self.request(call, method, url, body).await.map_err(SendError::certain)
+        self.request(exchange, method, url, body).await.map_err(SendError::certain)
     }
 
     async fn change(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         method: Method,
         url: Url,
         body: &Value,
     ) -> Result<Answer, SendError> {
-        call.commit()?;
-        self.request(call, method, url, json::body(body)?).await
+        self.request(exchange, method, url, json::body(body)?).await
     }
 
     async fn request(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         method: Method,
         url: Url,
         body: Vec<u8>,
     ) -> Result<Answer, SendError> {
         let request = Request::json(method, url, body)
             .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
-        let answer = call.query(&self.client, request).await?;
+        let answer = exchange.send(&self.client, request).await?;
 
         check_login(&answer)?;
         answer.check()?;
         Ok(answer)
+    }
+}
+
+/// The rendered fields of an issue.
+#[derive(Default)]
+struct RenderedFields {
+    for_update: Map<String, Value>,
+    /// What an update leaves out, such as the fields without `enable_update`.
+    only_for_new: Map<String, Value>,
+}
+
+impl RenderedFields {
+    fn set(&mut self, name: &str, value: Value) {
+        self.for_update.insert(name.to_owned(), value);
+    }
+
+    fn part(&mut self, is_updated: bool) -> &mut Map<String, Value> {
+        if is_updated { &mut self.for_update } else { &mut self.only_for_new }
+    }
+
+    fn into_new_issue(mut self) -> Map<String, Value> {
+        self.only_for_new.extend(self.for_update);
+        self.only_for_new
+    }
+
+    /// Roughly the memory of the fields and of the body that is made of them.
+    fn held_bytes(&self) -> usize {
+        let values = self.for_update.values().chain(self.only_for_new.values());
+
+        2 * values.map(|value| value.to_string().len()).sum::<usize>()
     }
 }
 

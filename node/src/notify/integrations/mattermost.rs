@@ -258,7 +258,8 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        self.post(&call, self.message(&call)?).await
+        let message = self.message(&call)?;
+        self.post(call, message).await
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
@@ -266,12 +267,13 @@ impl Notify for Sender {
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
-        self.post(&call, self.plain_message(&call, line)?).await
+        let message = self.plain_message(&call, line)?;
+        self.post(call, message).await
     }
 }
 
 impl Sender {
-    async fn post(&self, call: &Call<'_>, message: MattermostMessage) -> Result<Sent, SendError> {
+    async fn post(&self, call: Call<'_>, message: MattermostMessage) -> Result<Sent, SendError> {
         let url = call.read_url("webhook_url", &self.config.webhook_url).await?;
         call.check_wait(&self.client, &url)?;
 

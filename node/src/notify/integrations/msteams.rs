@@ -107,12 +107,12 @@ impl Notify for Sender {
             theme_color: call.colour(RED, AMBER, GREEN),
             ..BLANK_CARD
         };
-        teams::post(&call, &self.client, &config.webhook_url, card).await
+        teams::post(call, &self.client, &config.webhook_url, card).await
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
         let card = MessageCard { summary: line.clone(), text: line, ..BLANK_CARD };
-        teams::post(&call, &self.client, &self.config.webhook_url, card).await
+        teams::post(call, &self.client, &self.config.webhook_url, card).await
     }
 }
 

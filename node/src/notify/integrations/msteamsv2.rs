@@ -116,12 +116,13 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        teams::post(&call, &self.client, &self.config.webhook_url, self.message(&call)).await
+        let message = self.message(&call);
+        teams::post(call, &self.client, &self.config.webhook_url, message).await
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
         let message = CardMessage::new(vec![TextBlock::plain(line)]);
-        teams::post(&call, &self.client, &self.config.webhook_url, message).await
+        teams::post(call, &self.client, &self.config.webhook_url, message).await
     }
 }
 

@@ -202,16 +202,19 @@ impl Notify for Sender {
         let key = call.secret("api_key", &self.config.api_key).await?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
-        for (method, path, body) in self.requests(&call)? {
+
+        let requests = self.requests(&call)?;
+        let exchange = call.commit(requests.iter().map(|(_, _, body)| body.len()).sum())?;
+        for (method, path, body) in requests {
             let is_update = method == Method::PUT;
             let request = Request::json(method, self.url(&path), body)
                 .secret(AUTHORIZATION, &authorization)
                 .map_err(|error| error.of_secret(&self.config.api_key))
                 .map_err(|error| error.prefixed(&self.config.api_key.key("api_key")))?;
 
-            let result = call.send(&self.client, request).await?.check();
+            let result = exchange.send(&self.client, request).await?.check();
             if is_update {
-                call.tolerate_refusal("the update of `update_alerts`", result)?;
+                exchange.tolerate_refusal("the update of `update_alerts`", result)?;
             } else {
                 result?;
             }

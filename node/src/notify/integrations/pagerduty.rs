@@ -258,9 +258,9 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let details = self.details(&call);
         if self.config.service_key.is_none() {
-            self.send_v2(&call, details).await
+            self.send_v2(call, details).await
         } else {
-            self.send_v1(&call, details).await
+            self.send_v1(call, details).await
         }
     }
 }
@@ -277,7 +277,7 @@ impl Sender {
 
     async fn send_v1(
         &self,
-        call: &Call<'_>,
+        call: Call<'_>,
         details: Map<String, Value>,
     ) -> Result<Sent, SendError> {
         let config = &self.config;
@@ -291,7 +291,7 @@ impl Sender {
                 "",
                 V1_DESCRIPTION_MAX,
             ),
-            service_key: key(call, &config.service_key, "service_key").await?,
+            service_key: key(&call, &config.service_key, "service_key").await?,
             incident_key: call.hash(),
             event_type: action(fires),
             event_action: "",
@@ -302,10 +302,12 @@ impl Sender {
         };
         let mut body = json::body(&event)?;
         if body.len() > EVENT_MAX_BYTES {
-            event.details = removed_details(call);
+            event.details = removed_details(&call);
             body = json::body(&event)?;
         }
         call.check_wait(&self.client, (V1_URL, &event.service_key))?;
+        drop(event);
+
         let answer = self.post(call, parse_url(V1_URL)?, body).await?;
         if answer.success() {
             return Ok(Sent::default());
@@ -321,7 +323,7 @@ impl Sender {
 
     async fn send_v2(
         &self,
-        call: &Call<'_>,
+        call: Call<'_>,
         details: Map<String, Value>,
     ) -> Result<Sent, SendError> {
         let config = &self.config;
@@ -330,7 +332,7 @@ impl Sender {
         };
         let source = Some(value("source", &config.source)).filter(|source| !is_blank(source));
         let mut event = EventV2 {
-            routing_key: key(call, &config.routing_key, "routing_key").await?,
+            routing_key: key(&call, &config.routing_key, "routing_key").await?,
             dedup_key: call.hash(),
             event_action: action(call.fires()),
             payload: Payload {
@@ -343,7 +345,7 @@ impl Sender {
                 ),
                 source: source
                     .unwrap_or_else(|| call.replaced("source", call.data.external_url.to_string())),
-                severity: severity(call, &config.severity),
+                severity: severity(&call, &config.severity),
                 class: value("class", &config.class),
                 component: value("component", &config.component),
                 group: value("group", &config.group),
@@ -351,15 +353,17 @@ impl Sender {
             },
             client: call.optional("client", &config.client),
             client_url: call.optional("client_url", &config.client_url),
-            images: images(call, config),
-            links: links(call, config),
+            images: images(&call, config),
+            links: links(&call, config),
         };
         let mut body = json::body(&event)?;
         if body.len() > EVENT_MAX_BYTES {
-            event.payload.custom_details = removed_details(call);
+            event.payload.custom_details = removed_details(&call);
             body = json::body(&event)?;
         }
         call.check_wait(&self.client, (&config.url, &event.routing_key))?;
+        drop(event);
+
         let answer = self.post(call, config.url.clone(), body).await?;
         if !answer.success() {
             let is_key_refused = answer.text().to_lowercase().contains("invalid routing key");
@@ -368,9 +372,9 @@ impl Sender {
         Ok(Sent::default())
     }
 
-    async fn post(&self, call: &Call<'_>, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
+    async fn post(&self, call: Call<'_>, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
         let request = Request::json(Method::POST, url, body);
-        call.within(self.timeout(), call.send(&self.client, request)).await
+        call.send_within(self.timeout(), &self.client, request).await
     }
 }
 

@@ -233,7 +233,8 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        self.post(&call, self.message(&call)?).await
+        let message = self.message(&call)?;
+        self.post(call, message).await
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
@@ -241,13 +242,14 @@ impl Notify for Sender {
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
-        self.post(&call, self.plain_message(&call, line)?).await
+        let message = self.plain_message(&call, line)?;
+        self.post(call, message).await
     }
 }
 
 impl Sender {
     /// A response without `"success": true` is a failure.
-    async fn post(&self, call: &Call<'_>, message: RocketChatMessage) -> Result<Sent, SendError> {
+    async fn post(&self, call: Call<'_>, message: RocketChatMessage) -> Result<Sent, SendError> {
         let channel = format!("channel {:?}", message.channel);
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/api/v1/chat.postMessage"))?;

@@ -16,6 +16,7 @@ use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
 use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
+use crate::notify::support::exchange::Exchange;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
@@ -402,13 +403,15 @@ impl Notify for Sender {
         let channel = format!("channel {:?}", message.channel);
         let url = call.read_url("api_url", &self.config.api_url).await?;
         call.check_wait(&self.client, (&url, &message.channel))?;
+
+        let exchange = call.commit(message.held_bytes())?;
         let work = async {
             if self.config.update_message || self.config.post_updates_to_thread {
-                return self.follow(&call, url, message).await.map(Some);
+                return self.follow(&exchange, url, message).await.map(Some);
             }
-            self.post(&call, url, &message).await.map(|_| None)
+            self.post(&exchange, url, &message).await.map(|_| None)
         };
-        let sent = call.within(self.timeout(), work).await;
+        let sent = exchange.within(self.timeout(), work).await;
         let receiver_data = sent.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent { receiver_data, ..Sent::default() })
     }
@@ -426,37 +429,39 @@ impl Notify for Sender {
         if let Some(thread) = thread.filter(|_| self.config.post_updates_to_thread) {
             (message.thread_ts, message.channel) = thread;
         }
-        self.post(&call, url, &message).await.map(|_| Sent::default())
+
+        let exchange = call.commit(message.held_bytes())?;
+        self.post(&exchange, url, &message).await.map(|_| Sent::default())
     }
 }
 
 impl Sender {
     async fn post(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         url: Url,
         message: &SlackMessage,
     ) -> Result<SlackReply, SendError> {
         let request = Request::json(Method::POST, url, json::body(message)?);
-        read_reply(&call.send(&self.client, request).await?)
+        read_reply(&exchange.send(&self.client, request).await?)
     }
 
     /// Follows up the group's first message. Sends a first one if there is none, or if it was deleted or locked. Returns what
     /// leads to it.
     async fn follow(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         url: Url,
         message: SlackMessage,
     ) -> Result<ReceiverData, SendError> {
         let Config { update_message, post_updates_to_thread, .. } = self.config;
-        let data = call.context.kept().unwrap_or_else(|| call.batch.receiver_data.clone());
+        let data = exchange.context.kept().unwrap_or_else(|| exchange.batch.receiver_data.clone());
         if let Some(first) = first_message(&data) {
-            match self.follow_up(call, url.clone(), first, message.clone()).await {
+            match self.follow_up(exchange, url.clone(), first, message.clone()).await {
                 Err(SendError::Refused { what, .. }) => {
-                    let error = call.parts.scrub(&what);
+                    let error = exchange.parts.scrub(&what);
                     warn!(
-                        group_key = %call.context.group_key,
+                        group_key = %exchange.context.group_key,
                         error,
                         "cannot update or reply to the original Slack message; posting a new one"
                     );
@@ -464,17 +469,18 @@ impl Sender {
                 result => return result.map(|()| data),
             }
         }
-        let reply = self.post(call, url.clone(), &message).await?;
+        let reply = self.post(exchange, url.clone(), &message).await?;
         let data = data_of([(THREAD, reply.ts), (CHANNEL, reply.channel)]);
         // An attempt that fails after this one must not post a second first message.
-        call.context.keep(&data);
+        exchange.context.keep(&data);
         // The first message goes into its thread, too, if it is going to be changed.
         if let Some((thread_ts, channel)) = first_message(&data)
             && update_message
             && post_updates_to_thread
         {
-            let copy = self.post(call, url, &SlackMessage { thread_ts, channel, ..message }).await;
-            call.tolerate_refusal("the copy in the thread", copy.map(drop))?;
+            let copy =
+                self.post(exchange, url, &SlackMessage { thread_ts, channel, ..message }).await;
+            exchange.tolerate_refusal("the copy in the thread", copy.map(drop))?;
         }
         Ok(data)
     }
@@ -482,18 +488,18 @@ impl Sender {
     /// Changes or answers a message, or both.
     async fn follow_up(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         url: Url,
         (ts, channel): (String, String),
         message: SlackMessage,
     ) -> Result<(), SendError> {
         let mut message = SlackMessage { ts, channel, ..message };
         if self.config.update_message {
-            self.post(call, self.update_url.clone(), &message).await?;
+            self.post(exchange, self.update_url.clone(), &message).await?;
         }
         if self.config.post_updates_to_thread {
             message.thread_ts = std::mem::take(&mut message.ts);
-            self.post(call, url, &message).await?;
+            self.post(exchange, url, &message).await?;
         }
         Ok(())
     }
@@ -583,6 +589,15 @@ impl Sender {
             })
         };
         self.config.actions.iter().filter_map(action).collect()
+    }
+}
+
+impl SlackMessage {
+    /// Roughly the memory of the message and of the body that is made of it.
+    fn held_bytes(&self) -> usize {
+        let texts = self.attachments.iter().map(|one| one.pretext.len() + one.text.len());
+
+        2 * (self.text.len() + texts.sum::<usize>())
     }
 }
 

@@ -17,6 +17,7 @@ use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{ChatMarkup, Dialect, Markup};
 use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::call::Call;
+use crate::notify::support::exchange::Exchange;
 use crate::notify::support::footer::Footer;
 use crate::notify::support::json;
 use crate::notify::support::markup::ParseMode;
@@ -169,31 +170,32 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let chat = self.chat(&call).await?;
         let (text, mode) = self.text(&call);
+        let message = self.message(&call, &text, mode, |limit| call.note_of_cut("message", limit));
+        let without_markup = self.message_without_markup(&call, text, mode);
+
+        let texts = without_markup.iter().chain([&message]).flat_map(BTreeMap::values);
+        let exchange = call.commit(texts.map(String::len).sum())?;
         let post = async {
-            match self.post(&call, &chat, self.message(&call, &text, mode)).await {
-                Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
-                    let error = call.parts.scrub(&error.to_string());
+            match (self.post(&exchange, &chat, message).await, without_markup) {
+                (Err(error), Some(message)) if is_bad_markup(&error) => {
+                    let error = exchange.parts.scrub(&error.to_string());
                     warn!(
-                        group_key = %call.context.group_key,
+                        group_key = %exchange.context.group_key,
                         %error,
                         "Telegram rejected the message's markup; sending it as plain text"
                     );
-                    // Marks of Markdown stay: the wrong ones are usually part of a name.
-                    let text = if mode == ParseMode::Html {
-                        mode.visible(&text).take(MESSAGE_MAX.max + 1).collect()
-                    } else {
-                        text
-                    };
-                    self.post(&call, &chat, self.message(&call, &text, ParseMode::Plain)).await
+                    self.post(&exchange, &chat, message).await
                 }
-                result => result,
+                (result, _) => result,
             }
         };
-        call.within(self.timeout(), post).await
+        exchange.within(self.timeout(), post).await
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
-        self.post(&call, &self.chat(&call).await?, self.request(line, ParseMode::Plain)).await
+        let chat = self.chat(&call).await?;
+
+        self.post(&call.commit(line.len())?, &chat, self.request(line, ParseMode::Plain)).await
     }
 }
 
@@ -231,23 +233,23 @@ impl Sender {
     /// Posts a message, and once more if the chat has a new id.
     async fn post(
         &self,
-        call: &Call<'_>,
+        exchange: &Exchange<'_>,
         chat: &Chat,
         mut message: BTreeMap<&'static str, String>,
     ) -> Result<Sent, SendError> {
         message.insert("chat_id", chat.id.clone());
         let request = |body| Request::json(Method::POST, chat.url.clone(), body);
-        let mut answer = call.send(&self.client, request(json::body(&message)?)).await?;
+        let mut answer = exchange.send(&self.client, request(json::body(&message)?)).await?;
 
         if let Ok(TelegramReply { ok: false, parameters, .. }) = json::read(&answer.body)
             && let Some(chat_id) = parameters.migrate_to_chat_id
         {
-            call.warn(
+            exchange.warn(
                 "chat_id",
                 &format!("the Telegram group has become a supergroup; set chat_id to {chat_id}"),
             );
             message.insert("chat_id", chat_id.to_string());
-            answer = call.send(&self.client, request(json::body(&message)?)).await?;
+            answer = exchange.send(&self.client, request(json::body(&message)?)).await?;
         }
 
         Self::read_reply(&answer)
@@ -284,16 +286,35 @@ impl Sender {
         }
     }
 
+    /// What is sent if Telegram rejects the markup of the text; `None` if the text has no markup.
+    fn message_without_markup(
+        &self,
+        call: &Call<'_>,
+        text: String,
+        mode: ParseMode,
+    ) -> Option<BTreeMap<&'static str, String>> {
+        let text = match mode {
+            ParseMode::Plain => return None,
+            ParseMode::Html => mode.visible(&text).take(MESSAGE_MAX.max + 1).collect(),
+            // Marks of Markdown stay: the wrong ones are usually part of a name.
+            ParseMode::Markdown | ParseMode::MarkdownV2 => text,
+        };
+
+        Some(self.message(call, &text, ParseMode::Plain, |limit| call.note(limit)))
+    }
+
+    /// `note_of_cut` gives the end of a text that is too long.
     fn message(
         &self,
         call: &Call<'_>,
         text: &str,
         mode: ParseMode,
+        note_of_cut: impl Fn(TextLimit) -> String,
     ) -> BTreeMap<&'static str, String> {
         if is_blank(text) {
             let headline = call.replaced("message", MESSAGE_MAX.cut(&call.headline(), ""));
             let headline = if is_blank(&headline) { "-" } else { &headline };
-            return self.message(call, headline, ParseMode::Plain);
+            return self.message(call, headline, ParseMode::Plain, note_of_cut);
         }
 
         let dialect = match mode {
@@ -301,7 +322,7 @@ impl Sender {
             _ => Dialect::Backslashed(mode.reserved()),
         };
         let footer = Footer::new("", Markup { dialect, chat: Self::CHAT_MARKUP });
-        let cut = |limit| mode.cut(text, limit, || call.note_of_cut("message", limit));
+        let cut = |limit| mode.cut(text, limit, || note_of_cut(limit));
         self.request(call.with_footer(text, footer, MESSAGE_MAX, cut), mode)
     }
 

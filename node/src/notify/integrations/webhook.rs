@@ -163,7 +163,7 @@ impl Notify for Sender {
         call.check_wait(&self.client, &url)?;
         let bot = ChatBot::at(&url);
         let request = Request::json(Method::POST, url, body);
-        let answer = call.within(self.timeout(), call.send(&self.client, request)).await?;
+        let answer = call.send_within(self.timeout(), &self.client, request).await?;
         bot.map_or_else(|| answer.check(), |bot| bot.check(&answer))?;
         Ok(Sent::default())
     }
@@ -273,6 +273,9 @@ impl<'a> Document<'a> {
             push_labels(&mut out, self.metadata.iter().map(|(name, text)| (*name, text.as_str())));
         }
         push(&mut out, "}\n");
+
+        // A request may hang for minutes, and is charged only for the length of its body.
+        out.shrink_to_fit();
         out
     }
 

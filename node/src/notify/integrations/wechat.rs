@@ -19,6 +19,7 @@ use crate::message::{ChatMarkup, Dialect};
 use crate::notify::support::base_url::warn_of_endpoint;
 use crate::notify::support::bots::WECOM_BUSY;
 use crate::notify::support::call::Call;
+use crate::notify::support::exchange::Exchange;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
@@ -181,13 +182,20 @@ impl Notify for Sender {
         let message = self.message(&call, text)?;
         let corp_id = call.exact("corp_id", &self.config.corp_id)?;
         call.check_wait(&self.client, (&self.config.api_url, corp_id, &message.agentid))?;
-        let token = self.token(&call).await?;
+        let login = self.login(&call).await?;
+
+        let body = json::body(&message)?;
+        let exchange = call.commit(body.len())?;
+        let token = match login {
+            Login::Token(token) => token,
+            Login::TokenUrl(url) => self.fetch_token(&exchange, url).await?,
+        };
         scrub::note(&token);
 
         let mut url = self.url("message/send");
         url.query_pairs_mut().append_pair("access_token", &token);
-        let request = Request::json(Method::POST, url, json::body(&message)?);
-        let answer = call.send(&self.client, request).await?;
+        let request = Request::json(Method::POST, url, body);
+        let answer = exchange.send(&self.client, request).await?;
         if answer.status != 200 {
             return Err(answer.unexpected());
         }
@@ -196,7 +204,10 @@ impl Notify for Sender {
             reply => reply.map_err(|_| answer.unexpected())?,
         };
         match reply.errcode {
-            0 => Ok(Sent { missed: reply.log_refused(&call.context.group_key), ..Sent::default() }),
+            0 => Ok(Sent {
+                missed: reply.log_refused(&exchange.context.group_key),
+                ..Sent::default()
+            }),
             code if TOKEN_INVALID.contains(&code) => {
                 *self.token.lock() = None;
                 Err(SendError::unavailable(reply.errmsg, FailureReason::Other))
@@ -205,6 +216,14 @@ impl Notify for Sender {
             _ => Err(SendError::refused(reply.errmsg, FailureReason::Other)),
         }
     }
+}
+
+/// Where an attempt gets its access token from.
+enum Login {
+    /// The last token, which is still valid.
+    Token(String),
+    /// The request for a new token, with the rendered credentials.
+    TokenUrl(Url),
 }
 
 impl Sender {
@@ -234,11 +253,11 @@ impl Sender {
         url
     }
 
-    async fn token(&self, call: &Call<'_>) -> Result<String, SendError> {
+    async fn login(&self, call: &Call<'_>) -> Result<Login, SendError> {
         if let Some((token, since)) = &*self.token.lock()
             && call.now < *since + TOKEN_LIFE
         {
-            return Ok(token.clone());
+            return Ok(Login::Token(token.clone()));
         }
 
         let secret = call.secret("api_secret", &self.config.api_secret).await?;
@@ -246,7 +265,11 @@ impl Sender {
         url.query_pairs_mut()
             .append_pair("corpid", &call.exact("corp_id", &self.config.corp_id)?)
             .append_pair("corpsecret", &secret);
-        let answer = call.send(&self.client, Request::new(Method::GET, url)).await?;
+        Ok(Login::TokenUrl(url))
+    }
+
+    async fn fetch_token(&self, exchange: &Exchange<'_>, url: Url) -> Result<String, SendError> {
+        let answer = exchange.send(&self.client, Request::new(Method::GET, url)).await?;
         if answer.status == 429 {
             return Err(answer.failure(""));
         }
@@ -268,7 +291,7 @@ impl Sender {
                 FailureReason::AuthError,
             ));
         }
-        let fresh = (reply.access_token, call.now);
+        let fresh = (reply.access_token, exchange.now);
         *self.token.lock() = Some(fresh.clone());
         Ok(fresh.0)
     }

@@ -1,25 +1,26 @@
-//! One attempt as a receiver's file sees it: the template data, the group's identity, cuts and
-//! requests. `render.rs` and `exact.rs` have the methods that render templates.
+//! The first half of an attempt as a receiver's file sees it: the template data, the group's
+//! identity, and cuts. `render.rs` and `exact.rs` have the methods that render templates, and
+//! `exchange.rs` has the second half.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, TryFutureExt as _};
 use jiff::Timestamp;
 use tocsin_core::message_id::{MessageId, group_sum};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::built_in::{headline, names};
-use super::purpose::{Built, Purpose};
+use super::exchange::Exchange;
+use super::purpose::Purpose;
 use super::render_place::RenderPlace;
 use super::style::Wording;
-use super::warning::{AttemptWarnings, WarningKind};
+use super::warning::AttemptWarnings;
 use crate::client::{Answer, Client, Request};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
-use crate::notify::{Batch, Context, FailureReason, NotifierEnv, SendError};
+use crate::notify::{Batch, Context, NotifierEnv, SendError};
 
 /// One attempt of one integration.
 pub(crate) struct Call<'a> {
@@ -109,8 +110,8 @@ impl<'a> Call<'a> {
         (first, dropped)
     }
 
-    pub(crate) fn rendered_at(self, place: &Arc<RenderPlace>) -> Self {
-        Self { place: Arc::clone(place), ..self }
+    pub(crate) fn rendered_at(self, place: Arc<RenderPlace>) -> Self {
+        Self { place, ..self }
     }
 
     pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
@@ -140,11 +141,22 @@ impl<'a> Call<'a> {
         templates.over_within(data, self.now, self.parts.text_max_bytes)
     }
 
-    /// Marks the end of rendering. Comes before anything that the receiver would notice.
+    /// Ends the rendering, and frees the alerts' texts. The attempt is from now on charged for the
+    /// `message_bytes` that the caller has rendered.
     /// # Errors
     /// The message is incomplete, and must be rendered anew on another thread.
-    pub(crate) fn commit(&self) -> Result<(), SendError> {
-        self.place.commit()
+    pub(crate) fn commit(self, message_bytes: usize) -> Result<Exchange<'a>, SendError> {
+        self.place.commit()?;
+
+        let Self { context, batch, parts, now, purpose, receiver, integration, .. } = self;
+        let fires = self.fires();
+        let warnings = Arc::clone(&self.warnings);
+        drop(self);
+
+        if let Some(charge) = &batch.charge {
+            charge.shrink_to_message(message_bytes);
+        }
+        Ok(Exchange { context, batch, parts, now, purpose, fires, warnings, receiver, integration })
     }
 
     /// A text that the service requires; the headline stands in for a blank one.
@@ -232,29 +244,12 @@ impl<'a> Call<'a> {
 
     /// Logs that the message is not sent as a key of the configuration says.
     pub(crate) fn warn(&self, field: &str, what: &str) {
-        if self.place.is_interrupted() || self.purpose.is_rehearsal() {
+        if self.place.interrupted_alerts().is_some() || self.purpose.is_rehearsal() {
             return;
         }
 
         let Self { receiver, integration, context: Context { group_key, .. }, .. } = self;
         warn!(%receiver, integration, %group_key, field, "{what}");
-    }
-
-    /// Turns a permanent refusal into a warning, for a request that follows an accepted page.
-    /// An error would repeat the page at every flush.
-    pub(crate) fn tolerate_refusal(
-        &self,
-        what: &str,
-        result: Result<(), SendError>,
-    ) -> Result<(), SendError> {
-        match result {
-            Err(error @ SendError::Refused { .. }) if !error.retry() => {
-                let text = self.parts.scrub(&format!("{what} was refused: {error}"));
-                self.warnings.add(WarningKind::FollowUp, super::built_in::short_line(&text));
-                Ok(())
-            }
-            result => result,
-        }
     }
 
     /// Names what the service counts this attempt's requests by, besides the account of `client`: address, key, channel.
@@ -278,55 +273,30 @@ impl<'a> Call<'a> {
         left.map_or(Ok(()), |left| Err(SendError::Waiting(left)))
     }
 
-    /// Sends a request that the receiver acts on. All templates are rendered before.
+    /// Commits the call, and sends its only request.
     /// # Errors
-    /// As [`Call::commit`] and [`Client::send`].
-    pub(crate) async fn send(
-        &self,
+    /// As [`Call::commit`] and [`Exchange::send`].
+    pub(crate) fn send(
+        self,
         client: &Client,
         request: Request,
-    ) -> Result<Answer, SendError> {
-        self.commit()?;
-        self.query(client, request).await
+    ) -> impl Future<Output = Result<Answer, SendError>> {
+        self.send_within(None, client, request)
     }
 
-    /// Sends a request that may be repeated.
-    /// # Errors
-    /// As [`Call::send`]; [`Built`] if the request is only built.
-    pub(crate) async fn query(
-        &self,
-        client: &Client,
-        request: Request,
-    ) -> Result<Answer, SendError> {
-        self.place.check()?;
-        if self.only_builds() {
-            Box::pin(client.build_only(request)).await?;
-            return Err(Built.into());
-        }
-
-        let turns = self.place.pause();
-        let answer = client.send(request).await;
-        if let Some(turns) = turns {
-            Box::pin(self.place.resume(turns)).await;
-        }
-        answer
-    }
-
-    /// Bounds requests by the configured timeout. An `async fn` would hold `work` twice.
-    pub(crate) fn within<T, F: Future<Output = Result<T, SendError>>>(
-        &self,
+    /// As [`Call::send`], within the configured timeout. An `async fn` would hold room for the call.
+    pub(crate) fn send_within(
+        self,
         timeout: Option<Duration>,
-        work: F,
-    ) -> impl Future<Output = Result<T, SendError>> {
-        let Some(limit) = timeout.filter(|_| !self.only_builds()) else {
-            return work.left_future();
-        };
+        client: &Client,
+        request: Request,
+    ) -> impl Future<Output = Result<Answer, SendError>> {
+        let exchange = self.commit(request.body_len());
 
-        let late = move |_| {
-            let text = format!("configured {} timeout reached ({limit:?})", self.integration);
-            Err(SendError::unavailable(text, FailureReason::Other).uncertain())
-        };
-        tokio::time::timeout(limit, work).unwrap_or_else(late).right_future()
+        async move {
+            let exchange = exchange?;
+            exchange.within(timeout, exchange.send(client, request)).await
+        }
     }
 
     /// The group's identity for receivers: SHA-256 of its key in hex.

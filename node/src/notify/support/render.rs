@@ -133,7 +133,6 @@ impl Call<'_> {
             return Ok(template.to_owned());
         }
 
-        debug_assert!(!self.place.is_committed(), "rendering comes before the first request");
         format.render(self.rendering(), template)
     }
 

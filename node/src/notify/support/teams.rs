@@ -32,7 +32,7 @@ pub(crate) fn is_connector(url: &Url) -> bool {
 /// # Errors
 /// Also when a connector reports one with status 200.
 pub(crate) async fn post(
-    call: &Call<'_>,
+    call: Call<'_>,
     client: &Client,
     url: &Source,
     card: impl Serialize,
@@ -67,7 +67,7 @@ pub(crate) async fn post(
 
 /// Sends a card if the workflow would post it.
 async fn send_to_workflow(
-    call: &Call<'_>,
+    call: Call<'_>,
     client: &Client,
     url: &Url,
     request: Request,
@@ -78,14 +78,14 @@ async fn send_to_workflow(
         [Reason::First, Reason::NewAlerts].map(Reason::as_str).contains(&call.batch.reason)
             && call.data.is_live();
 
-    call.commit()?;
-    if !cards.take(&workflow, is_news, call.now).await {
+    let exchange = call.commit(request.body_len())?;
+    if !cards.take(&workflow, is_news, exchange.now).await {
         return Err(SendError::Waiting(CARD_WAIT));
     }
 
-    let result = call.send(client, request).await;
+    let result = exchange.send(client, request).await;
     if !result.as_ref().map_or_else(SendError::is_uncertain, Answer::success) {
-        cards.give_back(&workflow, call.now).await;
+        cards.give_back(&workflow, exchange.now).await;
     }
     result
 }

@@ -365,19 +365,20 @@ impl Notify for Sender {
     /// because another was refused. All templates are rendered before the server is connected.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let letter = self.letter(&call)?;
-        call.commit()?;
-        if call.only_builds() {
-            return self.build_only(call.purpose).await.map(|()| Sent::default());
+        let exchange =
+            call.commit(letter.bytes.len() + letter.short.as_ref().map_or(0, Vec::len))?;
+        if exchange.only_builds() {
+            return self.build_only(exchange.purpose).await.map(|()| Sent::default());
         }
 
-        let delivery = self.deliver(&letter, call.context).await?;
+        let delivery = self.deliver(&letter, exchange.context).await?;
         if !delivery.delivered {
             let first = delivery.postponed.first().or(delivery.refused.first());
             let what = first.map(|(to, reply)| format!("send RCPT command: {to}: {reply}"));
             let error = SendError::unavailable(what.unwrap_or_default(), FailureReason::Other);
             return Err(error.risking_account_if(delivery.has_rejection));
         }
-        let group_key = call.context.group_key.to_string();
+        let group_key = exchange.context.group_key.to_string();
         for (address, reply) in &delivery.postponed {
             warn!(%group_key, %address, reply, "the mail server deferred a recipient, will retry");
         }

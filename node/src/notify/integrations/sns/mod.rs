@@ -184,12 +184,13 @@ impl Notify for Sender {
             |(name, _): &&(String, String)| name.ends_with("Arn") || name == "PhoneNumber";
         call.check_wait(&self.client, (&url, form.iter().find(is_target)))?;
 
-        // Credentials may need requests of their own.
-        let request = match call.only_builds() {
+        // Credentials may need requests of their own. The form is held twice, once encoded.
+        let exchange = call.commit(2 * form.iter().map(|(_, value)| value.len()).sum::<usize>())?;
+        let request = match exchange.only_builds() {
             true => Request::new(Method::POST, url).secret(AUTHORIZATION, "signature")?,
             false => self.signer.post("sns", &region, url, &form).await?,
         };
-        let answer = call.send(&self.client, request).await?;
+        let answer = exchange.send(&self.client, request).await?;
         if answer.success() {
             return Ok(Sent::default());
         }
