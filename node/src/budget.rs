@@ -1,7 +1,8 @@
 //! The shares of `--memory.limit`. Each share is a separate cap on an estimate of some memory.
 //!
-//! The shares add up to about 1.7 times the budget. That is safe because the estimates assume the
-//! worst case, such as that every integration fails, and the shares are not all full at once.
+//! The shares add up to about 1.7 times the budget. The estimates assume the worst case, such as
+//! that every integration fails, so the real use stays within the budget. `tests/e2e/node/full.rs`
+//! checks that for a node whose shares are full.
 
 use std::fmt;
 use std::str::FromStr;

@@ -17,7 +17,7 @@ pub trait Consumer {
 pub struct Quota {
     /// The part that every consumer may use.
     common: usize,
-    /// The part for small consumers, which hold less than a tenth of this amount.
+    /// The part for consumers that hold little. See [`Quota::admits`].
     reserve: usize,
     used: usize,
     /// What large consumers, a start or a reload have added beyond the common part. This amount
@@ -45,7 +45,7 @@ pub struct QuotaUsage {
 }
 
 impl Quota {
-    /// A limit whose last tenth is reserved for consumers that hold under 1 %; 0 is no limit.
+    /// A limit whose last tenth is the reserve; 0 is no limit.
     #[must_use]
     pub fn new(max: usize) -> Self {
         Self::with_reserve(max - max / 10, max / 10)
@@ -78,7 +78,8 @@ impl Quota {
         amount <= free && !is_large(held, free.min(self.reserve))
     }
 
-    /// Whether this consumer holds less than a tenth of the whole reserve.
+    /// Whether this consumer holds less than a tenth of the whole reserve. Unlike the rule of
+    /// [`Quota::admits`], this does not get stricter as the reserve fills.
     pub fn is_small(&self, consumer: &impl Consumer) -> bool {
         !self.large_names.contains_key(&consumer.id())
     }

@@ -101,7 +101,8 @@ struct FullNode {
     /// What the variables of paths stand for: an alert, a silence and a message.
     names: Vec<String>,
     healthy: Server,
-    _silent: TcpListener,
+    /// The webhooks of the receiver `hanging`, which never respond.
+    silent: TcpListener,
 }
 
 impl FullNode {
@@ -115,7 +116,7 @@ impl FullNode {
         node.start();
         node.wait_ready();
 
-        Self { scale, node, names: Vec::new(), healthy, _silent: silent }
+        Self { scale, node, names: Vec::new(), healthy, silent }
     }
 
     /// Fills every share of the node's budget.
@@ -330,6 +331,27 @@ fn no_list_takes_much_memory_for_each_alert() {
 
     let is_list = |(method, parts): &Route| *method == "GET" && parts.iter().all(Option::is_some);
     check_requests(&crowded, routes().into_iter().filter(is_list).collect());
+}
+
+/// A webhook's body lists every alert. The bodies of these 240 requests would take twice the share
+/// for large messages, and rendering them all at once would take more than the container has.
+#[test]
+fn hanging_webhooks_of_large_groups_stay_within_the_container() {
+    const PROGRAM_MIB: usize = 30;
+    let full = FullNode::start(Scale { description_bytes: 1_000, ..CONTAINER });
+    let mut hanging = Vec::new();
+    full.silent.set_nonblocking(true).expect("a socket");
+
+    let [_, peak] = full.measure(|| {
+        assert!(full.post(0..4_000, "Crowd", 3600));
+
+        eventually("the requests fill their share", PATIENCE, || {
+            hanging.extend(full.silent.incoming().map_while(Result::ok));
+            (hanging.len() >= 60).then_some(())
+        });
+    });
+
+    assert!(peak + PROGRAM_MIB <= CONTAINER_MIB, "{peak} MiB");
 }
 
 #[test]

@@ -205,6 +205,12 @@ impl AttemptTask {
 
         // The charge of a small attempt includes its message.
         let message_charge = if self.memory.is_large() {
+            // This attempt would be refused its claim, after it has taken the turn of another
+            // large message. After a reload, each hanging request has such a successor.
+            if self.slot.is_blocked {
+                return AttemptOutcome::NotPermitted;
+            }
+
             let slots_key = self.integration().slots_key;
             let room = flush.shared.messages.reserve(slots_key, rendering_bytes, lasting_bytes);
             let Some(charge) = Box::pin(room).await else { return AttemptOutcome::NotPermitted };

@@ -22,6 +22,8 @@ pub(in crate::engine) struct Slot {
     route: RouteIndex,
     group_key: Arc<str>,
     is_overdue: AtomicBool,
+    /// Whether an earlier attempt for the same group was under way when this one began.
+    pub(super) is_blocked: bool,
 }
 
 impl Slot {
@@ -85,7 +87,10 @@ impl RequestSlots {
 
     /// Gives a slot to the delivery that [`Self::pop_next`] has returned.
     pub(super) fn start(&mut self, route: RouteIndex, group_key: Arc<str>) -> Arc<Slot> {
-        let slot = Arc::new(Slot { route, group_key, is_overdue: AtomicBool::new(false) });
+        let is_blocked = self.has_attempt_for(&group_key);
+        let is_overdue = AtomicBool::new(false);
+        let slot = Arc::new(Slot { route, group_key, is_overdue, is_blocked });
+
         self.running_by_route.entry(route).or_default().push(Arc::clone(&slot));
         self.running += 1;
         slot

@@ -428,6 +428,45 @@ receivers:
     assert_eq!(world.heard(), ["90 /a: firing Small/a"]);
 }
 
+/// The webhooks' bodies fill the share, so a large page needs the turn that may exceed it.
+#[tokio::test(start_paused = true)]
+async fn the_successors_of_hanging_requests_take_no_turn_from_a_large_page() {
+    const TEAMS: usize = 8;
+    let group = |name: &str| {
+        let text = Labels::from([("description", "x".repeat(12_000))]);
+        let alert = |at| AlertInput {
+            annotations: text.clone(),
+            ..input(&format!("{name}/{at}"), epoch())
+        };
+        Vec::from_iter((0..30).map(alert))
+    };
+    let routes = (0..TEAMS).map(|at| format!("{{matchers: [alertname=T{at}], receiver: t{at}}}"));
+    let hooks = ["a", "b", "c"].map(|path| format!("url: 'http://{HANGING}/{path}'")).join(", ");
+    let receivers = (0..TEAMS).map(|at| format!("{{name: t{at}, webhook_configs: [{hooks}]}}"));
+    let config = format!(
+        "route: {{receiver: pager, group_wait: 1s, routes: [{}]}}\n\
+         receivers: [{{name: pager, webhook_configs: [url: URL/a]}}, {}]",
+        Vec::from_iter(routes).join(", "),
+        Vec::from_iter(receivers).join(", "),
+    );
+
+    let world = World::new().await;
+    world.configure(&config);
+    let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    for team in 0..TEAMS {
+        assert_eq!(post(&node, group(&format!("T{team}"))).await, "");
+    }
+    world.run_by_seconds(&[&node], 90).await;
+
+    world.configure(&config.replace("group_wait: 1s", "group_wait: 1s, repeat_interval: 5h"));
+    node.handle.reload().await.unwrap();
+    assert_eq!(post(&node, group("HostDown")).await, "");
+    world.run_by_seconds(&[&node], 10).await;
+
+    assert_eq!(world.sink.take().len(), 1);
+}
+
 /// Each team's message is large, and together they would fill the share while they are rendered.
 #[tokio::test(start_paused = true)]
 async fn hanging_requests_for_large_groups_delay_no_large_page() {
