@@ -147,6 +147,17 @@ mod tests {
     }
 
     #[test]
+    fn the_posts_are_those_that_prometheus_and_thanos_have_really_made() {
+        let recorded = include_str!("../../tests/golden/senders.json");
+        let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap();
+
+        // The recordings count from the first post, which is at second 60 here.
+        let modelled = posts(Prometheus::default()).into_iter().map(|post| post.map(|at| at - 60));
+        let modelled = serde_json::json!(Vec::from_iter(modelled));
+        assert_eq!([&recorded[0]["posts"], &recorded[1]["posts"]], [&modelled; 2]);
+    }
+
+    #[test]
     fn the_firing_posts_of_a_slow_clock_end_in_the_past() {
         let posts = posts(Prometheus { clock_lag: 6 * MINUTE, ..Prometheus::default() });
 

@@ -25,6 +25,7 @@ mod pagers;
 mod pipeline;
 mod random;
 mod receiver;
+mod recorded;
 mod regrouping;
 mod retries;
 mod senders;
