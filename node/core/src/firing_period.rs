@@ -46,10 +46,16 @@ pub fn lasting_relapse(alert: &Times, now: Timestamp) -> Option<Timestamp> {
 /// since the tick then shows the outage.
 #[must_use]
 pub fn began_and_ended_since(alert: &Times, tick: Timestamp) -> bool {
-    let has_fired = matches!(alert.end_kind, EndKind::Resolved { firing_end: Some(_) });
-    let firing_post_at = alert.continuity.fired_at.or(has_fired.then(|| began_at(alert)));
+    let arrived_before_end = alert.received_at < alert.ends_at;
 
-    alert.received_at >= tick && (alert.received_at < alert.ends_at || firing_post_at >= Some(tick))
+    // A resolution has a `firing_end` only if a firing post has arrived before it.
+    let has_fired = matches!(alert.end_kind, EndKind::Resolved { firing_end: Some(_) });
+    let has_fired_since = match alert.continuity.fired_at {
+        Some(fired_at) => fired_at >= tick,
+        None => has_fired && began_at(alert) >= tick,
+    };
+
+    alert.received_at >= tick && (arrived_before_end || has_fired_since)
 }
 
 /// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.

@@ -22,8 +22,10 @@ impl Ledger {
     pub fn end_after_catch_up(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         // A later message, or a later attempt, may have listed a new alert.
         let is_latest = self.confirmed_at() == moment && self.attempt.is_none();
+        // Only a message without any live alert counts as the catch-up of its moment.
+        let was_catch_up = self.catch_up_at == moment;
 
-        if !policy.send_resolved && is_latest && self.catch_up_at == moment {
+        if !policy.send_resolved && is_latest && was_catch_up {
             self.forget_all(group, moment);
         }
     }

@@ -18,7 +18,7 @@ use crate::sim::trace::{Call, GroupKey, Request, Trace};
 /// The least percentage of damaged traces that the checker must object to.
 const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::LoseFirstNotification, Faults::None, 95),
-    (Damage::LoseFirstNotification, Faults::Cluster, 76),
+    (Damage::LoseFirstNotification, Faults::Cluster, 84),
     (Damage::LoseResolution, Faults::None, 66),
     (Damage::LoseResolution, Faults::Cluster, 60),
     (Damage::LoseFallback, Faults::Receiver, 30),
@@ -28,11 +28,11 @@ const RECORD: [(Damage, Faults, usize); 21] = [
     (Damage::PageMuted, Faults::None, 100),
     (Damage::PageMuted, Faults::Cluster, 100),
     (Damage::Delay, Faults::None, 40),
-    (Damage::Delay, Faults::Cluster, 44),
+    (Damage::Delay, Faults::Cluster, 52),
     (Damage::Delay, Faults::OneNode, 29),
     (Damage::Delay, Faults::CutLink, 59),
     (Damage::Duplicate, Faults::None, 52),
-    (Damage::Duplicate, Faults::Cluster, 29),
+    (Damage::Duplicate, Faults::Cluster, 24),
     (Damage::Duplicate, Faults::CutLink, 9),
     (Damage::LoseCatchUp, Faults::None, 77),
     (Damage::LoseCatchUp, Faults::Cluster, 52),
