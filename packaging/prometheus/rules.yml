@@ -216,16 +216,6 @@ groups:
           summary: A balancer is down.
           description: '{{ $labels.instance }} does not answer.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancerdown
-      - alert: TocsinNoAlertsArrive
-        expr: >-
-          sum by (job) (rate(alertmanager_alerts_received_total{job="tocsin"}[15m])) == 0
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: No node receives alerts.
-          description: 'For half an hour no alert has arrived. Check whether Prometheus can reach the balancer.'
-          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinnoalertsarrive
       - alert: TocsinPostsRefused
         expr: >-
           max(tocsin_findings{job=~"tocsin|tocsin-lb", code="posts_refused"}) > 0
