@@ -165,17 +165,20 @@ fn start_with_refused_node(
     }
     let port = site.nodes[0].port;
 
-    // The group decides which node sends first.
+    // The group decides which node sends first. The finding needs two refusals in a row, and two
+    // simultaneous ones may be recorded out of order, so each alert waits for the one before.
     let number = std::cell::Cell::new(0);
     site.wait_for(&[&url(port)], |report| {
+        // A later attempt of the second node would renew or end the finding by itself.
+        if services[0].seen().len() < number.get() {
+            return None;
+        }
         if services[1].seen().len() < 2 {
             fire(port, &format!("Outage{}", number.replace(number.get() + 1)));
             return None;
         }
 
-        // A later attempt of the second node would renew or end the finding by itself.
-        let is_all_delivered = services[0].seen().len() >= number.get();
-        has(report, "receiver_refuses_node", "no_service").filter(|()| is_all_delivered)
+        has(report, "receiver_refuses_node", "no_service")
     });
 
     site

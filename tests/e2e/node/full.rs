@@ -190,8 +190,10 @@ impl FullNode {
     fn fill_alerts(&mut self) {
         self.post_until_refused("Storm");
 
-        eventually("the history is full", PATIENCE, || {
-            self.node.get("/api/v2/status/health").contains("history_full").then_some(())
+        // A history that has just evicted some timelines is slightly below its share.
+        eventually("the history is full, or has evicted", PATIENCE, || {
+            let gaps = self.node.json("/api/v2/history/outages?limit=1")["gaps"].to_string();
+            (gaps.contains("is full") || gaps.contains("may be missing")).then_some(())
         });
 
         let path = "/api/v2/alerts?filter=pod%3Dcart-7c9f6d5b8-00000300&filter=alertname%3DStorm";

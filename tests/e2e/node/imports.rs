@@ -90,8 +90,9 @@ fn an_edit_keeps_the_lines_of_a_text_that_was_not_touched() {
     silence["comment"] = json!("line 1\r\nline 2\n");
     assert_eq!(node.post("/api/v2/silences", &silence).status, 200);
 
-    let path = format!("/silences/{}/edit", unexpired(&node)[0]["id"].as_str().expect("an ID"));
     let edit = |comment: Option<&str>| {
+        // An edit in a later second than the start replaces the silence.
+        let path = format!("/silences/{}/edit", unexpired(&node)[0]["id"].as_str().expect("an ID"));
         let page = node.page(&path);
         let shown = value_of(&page, "comment");
         let original = value_of(&node.get(&path), "original").replace("&#34;", "\"");

@@ -511,6 +511,9 @@ fn a_node_with_an_access_file_that_is_not_ready_gets_a_warning() {
     let silent_peer = tocsin_testkit::listener();
     let peer = silent_peer.local_addr().expect("bound").to_string();
     node.command.args([&access_flag, "--cluster.settle-timeout=1h", "--cluster.peer", &peer]);
+
+    // A node stops waiting for a silent peer after ten seconds, which a busy host can take.
+    node.command.env("LD_PRELOAD", crate::harness::libfaketime()).env("FAKETIME", "+0 x0.01");
     node.start();
     node.wait_ok("/-/healthy", &[]);
 
