@@ -198,8 +198,7 @@ impl<R> Hashing<R> {
 
     /// The line of `SHA256SUMS` for what has been read.
     fn line(self, name: &Path) -> String {
-        let hex: String =
-            self.hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = tocsin_node::notify::hex(self.hash.finish().as_ref());
         format!("{hex}  {}\n", name.display())
     }
 }

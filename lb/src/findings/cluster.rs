@@ -57,7 +57,8 @@ fn configurations(backend: &ObservedBackend) -> Option<Finding> {
         &backend.name,
         "The nodes run different configurations.",
         &format!("One configuration is on {}.", names.join("; another on ")),
-        "Copy the same files to all nodes, then reload them.",
+        "Apply the site to all nodes. Without a site, copy the same files to all nodes, then \
+         reload them.",
     ))
 }
 
@@ -147,6 +148,7 @@ fn not_listed(backend: &ObservedBackend, all: &[ObservedBackend]) -> Option<Find
         &names,
         &format!("The balancer does not list {names}."),
         "A live member of the cluster is not a server of any backend, and gets no requests.",
-        "Add the node to `servers` in lb.yml and reload the balancer, or retire the node.",
+        "Retire the node, or add it with `tocsin site --nodes`. Without a site, add it to `servers` \
+         in lb.yml, and reload the balancer.",
     ))
 }

@@ -40,7 +40,8 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
     findings.extend(first_of(&state.recorder_failures).map(|why| failing_recorder(node, &why)));
 
     for problem in state.team_problems.iter().take(TEAMS_MAX) {
-        let correct = "Correct the file on every node, and run `tocsin amtool config reload`.";
+        let correct = "Correct the file in the site, and apply the site. Without a site, correct the \
+                       file on every node, and run `tocsin amtool config reload`.";
         let (state, remedy) = match problem.effect {
             Effect::RunsInPart => ("invalid", correct),
             Effect::KeepsVersion | Effect::IsLeftOut => ("not loaded", correct),

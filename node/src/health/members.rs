@@ -14,8 +14,8 @@ use super::flags;
 use super::local::first_of;
 
 const SKEW_MAX: Duration = Duration::from_secs(2);
-const COPY_FILES: &str =
-    "Copy the same files to all nodes, then run `tocsin amtool config reload`.";
+const COPY_FILES: &str = "Apply the site to all nodes. Without a site, copy the same files to all \
+    nodes, then run `tocsin amtool config reload`.";
 
 /// What a node sends its peers, as JSON on the cluster port. New fields need a default.
 #[derive(Default, Serialize, Deserialize)]
@@ -275,9 +275,10 @@ fn logins(nodes: &[&Node]) -> Option<Finding> {
     Some(Finding::new(
         Code::LoginsDiffer,
         "",
-        "The nodes' users, tokens or grants differ.",
-        &format!("One version is in effect on {names}. A removed login may still work."),
-        "Copy the same access file and the same users of `web.yml` to all nodes.",
+        "The nodes' users, passwords, tokens or grants differ.",
+        &format!("One version is in effect on {names}. A former login may still work."),
+        "Apply the site to all nodes. Without a site, copy the same access file and the same users \
+         of `web.yml` to all nodes.",
     ))
 }
 
@@ -317,7 +318,8 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
             flag,
             &format!("The nodes differ in {flag}."),
             &format!("The value is {values}."),
-            "Give all nodes the same value, and restart them one at a time.",
+            "Apply the site to all nodes. Without a site, give all nodes the same value, and \
+             restart them one at a time.",
         ))
     };
     names.into_iter().filter_map(finding).collect()
