@@ -57,6 +57,6 @@ stop_all() {
 }
 
 welcome() {
-    echo "tocsin: installed, but no service was started. To set up this host, see: tocsin-setup node|lb --help"
-    echo "tocsin: for a manual setup, edit /etc/tocsin/alertmanager.yml (node) or /etc/tocsin/lb.yml (balancer)."
+    echo "tocsin: installed. No service was started. To set up a cluster, see: tocsin site --help"
+    echo "tocsin: the install guide is /usr/share/doc/tocsin/manual/getting-started/install.md"
 }

@@ -61,7 +61,7 @@ impl<'a> Settings<'a> {
     }
 
     pub(crate) fn value(&self, name: &str) -> Option<&str> {
-        self.flags.iter().rfind(|flag| flag.name() == name).and_then(Flag::value)
+        last_value(&self.flags, name)
     }
 
     pub(crate) fn is_dry_run(&self) -> bool {
@@ -102,10 +102,7 @@ impl<'a> Settings<'a> {
             addresses.push(":9093");
         }
 
-        let external_url = self.value("web.external-url").and_then(|url| Url::parse(url).ok());
-        let prefix = self.value("web.route-prefix").filter(|prefix| !prefix.is_empty());
-        let prefix = prefix.or(external_url.as_ref().map(Url::path)).unwrap_or_default();
-
+        let prefix = route_prefix(&self.flags);
         let web_config = self.read(self.value("web.config.file").unwrap_or_default());
         let has_tls = web_config.ok().is_none_or(|text| text.contains("tls_server_config"));
 
@@ -113,10 +110,23 @@ impl<'a> Settings<'a> {
         addresses
             .into_iter()
             .filter_map(|address| Listener::at(Purpose::Api, address, has_tls))
-            .map(|listener| Listener { prefix: prefix.trim_matches('/').to_owned(), ..listener })
+            .map(|listener| Listener { prefix: prefix.clone(), ..listener })
             .chain(Listener::at(Purpose::Cluster, cluster, true))
             .collect()
     }
+}
+
+/// The path below which a node with these flags serves, without slashes at its ends.
+pub(crate) fn route_prefix(flags: &[Flag]) -> String {
+    let external_url = last_value(flags, "web.external-url").and_then(|url| Url::parse(url).ok());
+    let prefix = last_value(flags, "web.route-prefix").filter(|prefix| !prefix.is_empty());
+    let prefix = prefix.or(external_url.as_ref().map(Url::path)).unwrap_or_default();
+
+    prefix.trim_matches('/').to_owned()
+}
+
+fn last_value<'a>(flags: &'a [Flag], name: &str) -> Option<&'a str> {
+    flags.iter().rfind(|flag| flag.name() == name).and_then(Flag::value)
 }
 
 fn balancer_listeners(config: &Config) -> Vec<Listener> {

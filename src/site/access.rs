@@ -3,12 +3,18 @@
 
 use std::path::Path;
 
+use ring::digest;
+use tocsin_node::notify::hex;
 use tocsin_service::yaml::{self, edit::Editor};
 
 use super::Result;
+use super::people::USERS;
 
 /// Begins the name of a host's token.
 pub(super) const HOST_PREFIX: &str = "host-";
+
+/// The name of the entry that stands for the users' passwords.
+const PASSWORDS_TOKEN: &str = "site-passwords";
 
 const HOLDERS: [&str; 4] = ["users", "tokens", "proxy_users", "proxy_groups"];
 
@@ -40,6 +46,26 @@ pub(super) fn with_host_tokens(text: String, tokens: &str, path: &Path) -> Resul
     Ok(editor.text)
 }
 
+/// The text with a digest of the password hashes in `web`.
+///
+/// A node that was down during a change of passwords still accepts the old ones. Nodes compare
+/// their tokens' hashes, but not their password hashes, which differ by their salt outside a site.
+/// The digest is therefore listed as a token's hash. That token has no grant, and does not exist:
+/// tokens are hashed with another function than this digest.
+pub(super) fn with_passwords_digest(text: String, web: &Editor, path: &Path) -> Result<String> {
+    let login = |name: &String| {
+        let hash = web.get(&format!("{USERS}/{name}")).unwrap_or_default();
+        format!("{name} {}\n", hash.trim_matches(['"', '\'']))
+    };
+    let logins = String::from_iter(web.names(USERS).iter().map(login));
+    let digest = hex(digest::digest(&digest::SHA512_256, logins.as_bytes()).as_ref());
+
+    let mut editor = Editor { text };
+    set_hash(&mut editor, PASSWORDS_TOKEN, &format!("sha256:{digest}"))
+        .ok_or_else(|| format!("{}: cannot change the token {PASSWORDS_TOKEN}", path.display()))?;
+    Ok(editor.text)
+}
+
 /// Removes a token with its grants, however these are written.
 pub(super) fn remove_token(editor: &mut Editor, name: &str) -> Option<()> {
     editor.remove_key("tokens", name)?;
@@ -64,21 +90,29 @@ pub(super) fn revoke(editor: &mut Editor, key: &str, name: &str) -> Option<()> {
     Some(())
 }
 
+/// Sets a host's hash, and gives a new host its grant.
 fn set_token(editor: &mut Editor, name: &str, hash: &str) -> Option<()> {
-    let path = format!("tokens/{name}");
-    match editor.get(&path) {
-        Some(present) if present.contains(hash) => return Some(()),
-        Some(_) => return editor.set(&path, &format!("{hash:?}")),
-        None => {}
-    }
+    let is_new = editor.get(&format!("tokens/{name}")).is_none();
+    set_hash(editor, name, hash)?;
 
-    if editor.get("tokens").is_some() {
-        editor.insert("tokens", name, &format!("{hash:?}"))?;
-    } else {
-        let newline = editor.newline();
-        editor.text += &format!("{newline}tokens:{newline}  {name}: {hash:?}{newline}");
+    if is_new { editor.push("grants", &host_grant(name)) } else { Some(()) }
+}
+
+fn set_hash(editor: &mut Editor, name: &str, hash: &str) -> Option<()> {
+    let path = format!("tokens/{name}");
+
+    match editor.get(&path) {
+        Some(present) if present.contains(hash) => Some(()),
+        Some(_) => editor.set(&path, &format!("{hash:?}")),
+        None if editor.get("tokens").is_some() => {
+            editor.insert("tokens", name, &format!("{hash:?}"))
+        }
+        None => {
+            let newline = editor.newline();
+            editor.text += &format!("{newline}tokens:{newline}  {name}: {hash:?}{newline}");
+            Some(())
+        }
     }
-    editor.push("grants", &host_grant(name))
 }
 
 /// A user's own token may have the prefix too, but hardly the same grant.

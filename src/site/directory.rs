@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 use tocsin_service::{optional, yaml};
 
-use super::Result;
+use super::{Result, revisions};
+use crate::secret;
 
 const PRIVATE: u32 = 0o700;
 
@@ -20,9 +21,15 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// The directory must have the file `mark`, or nothing but the user's folder `node`.
+    /// The directory must have the file `mark`, or else only the user's folder `node` and the files
+    /// of Git.
     pub(super) fn open(root: &Path, mark: &str) -> Result<Self> {
-        let has_other_files = optional::list(root)?.iter().any(|path| !path.ends_with("node"));
+        let is_other = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name != "node" && !name.starts_with(".git")
+        };
+
+        let has_other_files = optional::list(root)?.iter().any(is_other);
         if has_other_files && !optional::may_exist(&root.join(mark)) {
             return Err(format!(
                 "{} has other files, but no {mark}; name a new directory",
@@ -31,6 +38,11 @@ impl Directory {
         }
 
         Ok(Self { root: root.to_owned(), changes: Vec::new() })
+    }
+
+    /// Whether no run has ended in this site yet, so that no host and no colleague has its secrets.
+    pub(super) fn is_new(&self) -> bool {
+        !revisions::has_any(self)
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -46,6 +58,14 @@ impl Directory {
         }
 
         optional::present(&path, yaml::read_file(&path))
+    }
+
+    /// Whether this run's changes give the file another text.
+    pub(super) fn would_write(&self, name: &str) -> bool {
+        let path = self.path(name);
+        let change = self.changes.iter().rfind(|(changed, _)| *changed == path);
+
+        change.is_some_and(|(_, text)| text.as_ref().is_some_and(|text| !has_text(&path, text)))
     }
 
     pub(super) fn put(&mut self, name: &str, text: impl Into<String>) {
@@ -72,11 +92,22 @@ impl Directory {
         Ok(text)
     }
 
+    /// A secret that only a new site creates. In any other site, a missing secret is in a
+    /// colleague's copy, and a new one would not fit the hosts.
+    pub(super) fn secret(&mut self, name: &str) -> Result<Option<String>> {
+        if self.is_new() {
+            return self.keep(name, |_| secret::generate_line()).map(Some);
+        }
+        self.read(name)
+    }
+
+    /// Writes the changes to disk. A file that has the text already is not touched.
     pub(super) fn commit(&mut self) -> Result<()> {
         let failed = |path: &Path, error| format!("cannot write {}: {error}", path.display());
 
         for (path, text) in self.changes.drain(..) {
             let result = match text {
+                Some(text) if has_text(&path, &text) => Ok(()),
                 Some(text) => replace(&path, &text),
                 None if path.is_dir() => std::fs::remove_dir_all(&path),
                 None if path.exists() => std::fs::remove_file(&path),
@@ -91,6 +122,10 @@ impl Directory {
         std::fs::set_permissions(&self.root, PermissionsExt::from_mode(PRIVATE))
             .map_err(|error| failed(&self.root, error))
     }
+}
+
+fn has_text(path: &Path, text: &str) -> bool {
+    std::fs::read(path).is_ok_and(|content| content == text.as_bytes())
 }
 
 /// Only the owner can read the file. A symbolic link stays, and its target changes.

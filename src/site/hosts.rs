@@ -104,7 +104,8 @@ impl Hosts {
         let texts = |hosts: &[Host]| Vec::from_iter(hosts.iter().map(|host| host.0.join("=")));
 
         format!(
-            "# The hosts of this site. After an edit, run `tocsin site` again.\n\
+            "# The hosts of this site. `tocsin site` rewrites this file, and keeps no comment.\n\
+             # Remove a host with `tocsin site --remove`, which also deletes its secrets.\n\
              nodes: {:?}\nbalancers: {:?}\naddress: {:?}\n",
             texts(&self.nodes),
             texts(&self.balancers),

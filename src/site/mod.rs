@@ -4,11 +4,16 @@
 pub(crate) mod access;
 mod authority;
 mod balancers;
+mod checks;
+mod credentials;
 mod directory;
+mod git;
 mod hosts;
+mod inventory;
+mod node_flags;
 mod people;
-mod playbook;
 mod report;
+mod revisions;
 mod settings;
 
 use std::io::Write as _;
@@ -16,15 +21,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use jiff::Timestamp;
-use tocsin_node::access::TokenHash;
 use tocsin_service::yaml;
 
-use crate::secret;
-use crate::service::flags_file::{Flag, FlagsFile};
-use crate::unit;
-use authority::{Authority, HostCertificate};
 use balancers::Entrances;
+use credentials::Credentials;
 use directory::Directory;
+use git::Repository;
 use hosts::{Host, Hosts};
 use people::{People, UserFlags};
 
@@ -32,13 +34,13 @@ type Result<T> = std::result::Result<T, String>;
 
 const HOSTS_FILE: &str = "site.yml";
 const FLAGS_FILE: &str = "tocsin-node";
-const BROWSER_CA_FILE: &str = "browser-ca.crt";
+const CLUSTER_SECRET_FILE: &str = "cluster.secret";
 
 /// The flags of `tocsin site`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Run the command again after each edit in the directory, and then the playbook that it prints. A run
-without an edit renews the hosts' certificates.
+Run the command again after each edit or pull in the directory, and then the playbook that it prints.
+Each run renews the certificates that are over a year old.
 
 Example:
   tocsin site site --nodes 203.0.113.10,203.0.113.11,203.0.113.12 --balancers 203.0.113.20")]
@@ -62,6 +64,9 @@ pub(crate) struct Flags {
     /// Use the certificates of your own CA: ca.crt, HOST.crt and HOST.key in this directory
     #[arg(long, value_name = "DIR")]
     certificates: Option<PathBuf>,
+    /// Give all hosts new keys and tokens, as when an administrator leaves
+    #[arg(long)]
+    replace_keys: bool,
 }
 
 pub(crate) fn run(flags: &Flags) -> ExitCode {
@@ -77,7 +82,8 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
 /// Changes no file unless all input is valid. Returns the report.
 fn write(flags: &Flags, now: Timestamp) -> Result<String> {
     let mut site = Directory::open(&flags.directory, HOSTS_FILE)?;
-    let has_edits = flags.users.is_given() || playbook::has_edits(&site)?;
+    // These files are written first, so that no secret is ever on disk without them.
+    git::write_rules(&mut site)?;
 
     let stored = site.read(HOSTS_FILE)?.unwrap_or_default();
     let mut hosts = Hosts::parse(&stored, &site.path(HOSTS_FILE))?;
@@ -86,77 +92,57 @@ fn write(flags: &Flags, now: Timestamp) -> Result<String> {
     site.put(HOSTS_FILE, hosts.to_yaml());
     removed.iter().for_each(|removed| site.remove(&removed.host.folder()));
 
-    // New certificates make the playbook change one node at a time, which no other edit needs.
-    let is_renewal = !has_edits && hosts.to_yaml() == stored;
-    let mut report = write_certificates(&mut site, &hosts, flags, is_renewal, now)?;
-
     let gone = Vec::from_iter(removed.iter().map(|one| &one.host).filter(|one| !hosts.has(one)));
-    check_links(&site, &gone)?;
+    let git = Repository::of(&flags.directory);
+    if let Some(git) = git.as_ref().filter(|_| !site.is_new()) {
+        checks::require_ignored_settings(&site, git, &hosts)?;
+    }
+    checks::check_yaml(&site)?;
+    checks::warn_of_unused_files(&site);
+    node_flags::check_links(&site, &gone)?;
+
+    let request = credentials::Request {
+        supplied: flags.certificates.as_deref(),
+        replaces_keys: flags.replace_keys,
+        has_removed_hosts: !gone.is_empty(),
+        now,
+    };
+    let Credentials { tokens, mut report } = credentials::write(&mut site, &hosts, request)?;
 
     let people = People::update(&mut site, &flags.users, &gone)?;
     let entrances = balancers::write(&mut site, &hosts)?;
-    write_host_folders(&mut site, &hosts, &people, &entrances)?;
+    write_host_folders(&mut site, &hosts, &people, &entrances, &tokens)?;
     site.put("prometheus/prometheus.yml", settings::prometheus(&hosts, &entrances));
-    playbook::write_inventory(&mut site, &hosts)?;
+    inventory::write(&mut site, &hosts)?;
 
+    if let Some(git) = &git {
+        checks::check_tracked_files(&site, git)?;
+    }
     site.commit()?;
-    playbook::add_revision(&mut site, now)?;
+    report += revisions::record(&mut site, git.as_ref(), now)?;
 
     report += &report::next_steps(&site, &hosts, &people, &entrances);
     report += flags.users.next_steps();
+    if !flags.address.is_empty() {
+        report += &report::after_new_address(&site);
+    }
     for removed in &removed {
         report += &report::after_removal(&site, removed, hosts.has(&removed.host));
     }
     Ok(report)
 }
 
-/// Returns a line about each certificate.
-fn write_certificates(
-    site: &mut Directory,
-    hosts: &Hosts,
-    flags: &Flags,
-    is_renewal: bool,
-    now: Timestamp,
-) -> Result<String> {
-    let authority = Authority::open(site, flags.certificates.as_deref(), now)?;
-    let mut report = report::validity("The CA", authority.expires_at);
-
-    for host in hosts.all() {
-        let names = hosts.names_of(&host);
-        let has_same_names = site.read(&host.file("names"))? == Some(names.join("\n") + "\n");
-        let kept = authority.young_certificate(site, &host, &names, now);
-
-        let HostCertificate { chain, key, expires_at } = match kept {
-            Some(kept) if has_same_names && !is_renewal => kept,
-            _ => authority.certificate(site, &host, &names, now)?,
-        };
-        site.put(&host.file("tocsin.key"), key);
-        site.put(&host.file("tocsin.crt"), chain);
-        site.put(&host.file("names"), names.join("\n") + "\n");
-        site.put(&host.file("ca.crt"), &authority.certificate);
-        report += &report::validity(&format!("The certificate of {host}"), expires_at);
-    }
-
-    site.put("prometheus/tocsin-ca.crt", &authority.certificate);
-    match authority.for_browsers(&hosts.names(), now)? {
-        Some(certificate) => site.put(BROWSER_CA_FILE, certificate),
-        None => site.remove(BROWSER_CA_FILE),
-    }
-    Ok(report)
-}
-
+/// Writes what the hosts need besides their credentials. `tokens` has the hashes of their tokens.
 fn write_host_folders(
     site: &mut Directory,
     hosts: &Hosts,
     people: &People,
     entrances: &Entrances,
+    tokens: &str,
 ) -> Result<()> {
-    let secret = site.keep("cluster.secret", |_| secret::generate_line())?;
-    let tokens = host_tokens(site, hosts)?;
     let access_path = site.path(people::ACCESS_FILE);
-    let access = access::with_host_tokens(people.access.text.clone(), &tokens, &access_path)?;
-    let (flags, flags_file) = node_flags(site, entrances)?;
-
+    let access = access::with_host_tokens(people.access.text.clone(), tokens, &access_path)?;
+    let access = access::with_passwords_digest(access, &people.web, &access_path)?;
     for (text, file) in [(&people.web.text, people::WEB_FILE), (&access, people::ACCESS_FILE)] {
         yaml::parse(text, &site.path(file).to_string_lossy()).map_err(|one| one.summary())?;
     }
@@ -168,66 +154,21 @@ fn write_host_folders(
         site.put(&host.file(people::WEB_FILE), &people.web.text);
     }
 
+    let flags = node_flags::read(site, hosts, entrances)?;
+    let secret = site.secret(CLUSTER_SECRET_FILE)?;
     for node in &hosts.nodes {
-        site.put(&node.file("cluster.secret"), &secret);
         site.put(&node.file(people::ACCESS_FILE), &access);
-        site.put(&node.file("tokens"), &tokens);
-        site.put(&node.file("flags"), &flags);
-        site.put(&node.file(FLAGS_FILE), &flags_file);
-    }
-    Ok(())
-}
+        site.put(&node.file(credentials::TOKENS_FILE), tokens);
+        site.put(&node.file("flags"), &flags.lines);
+        site.put(&node.file(FLAGS_FILE), &flags.file);
 
-/// A line with the name and the hash of each host's token.
-fn host_tokens(site: &mut Directory, hosts: &Hosts) -> Result<String> {
-    let mut tokens = String::new();
-
-    for host in hosts.all() {
-        let file = host.file("host.token");
-        let token = site.keep(&file, |_| secret::generate_line())?;
-        let hash = TokenHash::of(token.trim()).ok_or_else(|| {
-            format!("{} is too short; delete it to get a new token", site.path(&file).display())
-        })?;
-
-        tokens += &format!("{}{} {hash}\n", access::HOST_PREFIX, host.label());
-    }
-    Ok(tokens)
-}
-
-/// A flags file that was copied from a node has the link that the site had at that time.
-fn check_links(site: &Directory, gone: &[&Host]) -> Result<()> {
-    let text = site.read(FLAGS_FILE)?.unwrap_or_default();
-    let flags = Flag::list_in(&unit::variables(&text));
-    let links = Vec::from_iter(flags.iter().map(Flag::as_one_word));
-
-    for host in gone {
-        let start = hosts::with_port(host.name(), 0);
-        let start = format!("//{}", start.trim_end_matches('0'));
-        let leads_there = |word: &String| word.contains("external-url=") && word.contains(&start);
-
-        if links.iter().any(leads_there) {
-            return Err(format!(
-                "links would lead to the removed host {host}; delete --web.external-url from {}",
-                site.path(FLAGS_FILE).display()
-            ));
+        if let Some(secret) = &secret {
+            site.put(&node.file(CLUSTER_SECRET_FILE), secret);
         }
     }
     Ok(())
 }
 
-/// The nodes' flags: one on each line for `tocsin-setup --site`, and as a flags file.
-fn node_flags(site: &mut Directory, entrances: &Entrances) -> Result<(String, String)> {
-    let text = site.keep(FLAGS_FILE, |_| Ok(settings::FLAGS.to_owned()))?;
-    let file = FlagsFile::parse(&site.path(FLAGS_FILE), text.into_bytes())?;
-    let own = Flag::list_in(&unit::variables(&file.text));
-
-    let mut flags = Flag::list(settings::node_flags(entrances));
-    flags.retain(|flag| own.iter().all(|other| other.name() != flag.name()));
-    flags.extend(own.into_iter().filter(|flag| !crate::setup::IDENTITY.contains(&flag.name())));
-
-    // A flags file that was copied from an open cluster would break every link.
-    let word =
-        |flag: &Flag| flag.as_one_word().replace("external-url=http:", "external-url=https:");
-    let words = Vec::from_iter(flags.iter().map(word));
-    Ok((words.join("\n") + "\n", String::from_utf8_lossy(&file.with_words(&words)).into_owned()))
+fn warn(text: &str) {
+    crate::say(&format!("tocsin site: warning: {text}\n"));
 }

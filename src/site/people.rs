@@ -8,7 +8,7 @@ use tocsin_service::yaml::edit::Editor;
 
 use super::directory::Directory;
 use super::hosts::Host;
-use super::{Result, access, settings};
+use super::{Result, access, settings, warn};
 use crate::secret;
 
 pub(super) const WEB_FILE: &str = "web.yml";
@@ -18,7 +18,7 @@ pub(super) const ADMIN_FILE: &str = "admin.password";
 const PROMETHEUS_FILE: &str = "prometheus/tocsin.password";
 /// The users whose passwords the site keeps.
 const PASSWORD_FILES: [(&str, &str); 2] = [("admin", ADMIN_FILE), ("prometheus", PROMETHEUS_FILE)];
-const USERS: &str = "basic_auth_users";
+pub(super) const USERS: &str = "basic_auth_users";
 
 /// The flags that change a user. A run takes one of them.
 #[derive(Debug, clap::Args)]
@@ -50,7 +50,7 @@ pub(super) struct People {
 }
 
 impl UserFlags {
-    pub(super) fn is_given(&self) -> bool {
+    fn is_given(&self) -> bool {
         self.add_user.is_some() || self.set_password.is_some() || self.remove_user.is_some()
     }
 
@@ -177,11 +177,10 @@ impl People {
         let fits = |password| web::is_hash_of(password, hash.trim_matches(['"', '\'']));
         let is_right = fits(password.trim()) || fits(password.trim_end_matches('\n'));
         if !is_right {
-            let file = site.path(file);
-            crate::say(&format!(
-                "tocsin site: warning: {} is not the password of {name}, and the old password \
-                 stays valid; run the command with --set-password {name}, or delete the file\n",
-                file.display()
+            warn(&format!(
+                "{} is not the password of {name}, and changes no login; if a colleague has \
+                 changed the password, delete the file, or else use --set-password {name}",
+                site.path(file).display()
             ));
         }
         Ok(is_right)
@@ -203,9 +202,12 @@ fn password_file(name: &str) -> Option<&'static str> {
     PASSWORD_FILES.iter().find(|(user, _)| *user == name).map(|(_, file)| *file)
 }
 
-/// The hash of the password in a file, which is created if it is missing.
+/// The hash of the password in a file, which a new site creates.
 fn first_hash(site: &mut Directory, file: &str) -> Result<String> {
-    let password = site.keep(file, |_| secret::generate_line())?;
+    let password = site.secret(file)?.ok_or_else(|| {
+        let [web, file] = [WEB_FILE, file].map(|name| site.path(name).display().to_string());
+        format!("{web} is missing; get it from a colleague, or write a new password into {file}")
+    })?;
 
     web::hash(password.trim())
         .ok_or_else(|| format!("{} must have 1 to 72 bytes", site.path(file).display()))

@@ -3,10 +3,11 @@
 use jiff::Timestamp;
 
 use super::balancers::Entrances;
+use super::credentials::BROWSER_CA_FILE;
 use super::directory::Directory;
 use super::hosts::{Hosts, RemovedHost};
 use super::people::{ADMIN_FILE, People};
-use super::{BROWSER_CA_FILE, playbook};
+use super::{checks, inventory};
 
 pub(super) fn validity(subject: &str, end: Timestamp) -> String {
     format!("{subject} is valid until {}.\n", end.strftime("%Y-%m-%d"))
@@ -28,10 +29,13 @@ pub(super) fn next_steps(
     if site.path(BROWSER_CA_FILE).exists() {
         text += &format!("\nThe CA for browsers: {}", path(BROWSER_CA_FILE));
     }
-    text +=
-        "\nKeep this directory safe, with your backups: it has the keys to the whole cluster.\n\n";
+    if site.path("ca.key").exists() {
+        text += "\nKeep this directory safe, with your backups: it has the keys to the whole cluster.\n\
+                 Git ignores the secrets, so Git is no backup of ca.key.";
+    }
+    text += "\n\n";
 
-    if !site.path("node/alertmanager.yml").exists() {
+    if !site.path(checks::ROUTES_FILE).exists() {
         text += &format!(
             "New nodes need your alertmanager.yml in {}; then run this command again.\n",
             path("node")
@@ -41,12 +45,24 @@ pub(super) fn next_steps(
         "Apply the site, with the package and the SSH user in {}:\n  {}\n\
          Without Ansible, copy each folder of {} to its host, and run there, for example:\n  \
          sudo tocsin-setup node --site {}\n",
-        path(playbook::VARIABLES_FILE),
+        path(inventory::VARIABLES_FILE),
         playbook_command(site, "site"),
         path("hosts"),
         hosts.nodes[0].label(),
     );
     text
+}
+
+pub(super) fn after_new_address(site: &Directory) -> String {
+    let file = site.path(BROWSER_CA_FILE);
+    if !file.exists() {
+        return String::new();
+    }
+
+    format!(
+        "\nBrowsers need the present {}. With an earlier one, they refuse the balancers.\n",
+        file.display()
+    )
 }
 
 /// `is_back`: the same run has added a new host with that address.
@@ -73,8 +89,5 @@ pub(super) fn after_removal(site: &Directory, removed: &RemovedHost, is_back: bo
 }
 
 fn playbook_command(site: &Directory, name: &str) -> String {
-    format!(
-        "ansible-playbook -i {} tocsin.cluster.{name}",
-        site.path(playbook::INVENTORY).display()
-    )
+    format!("ansible-playbook -i {} tocsin.cluster.{name}", site.path(inventory::FOLDER).display())
 }

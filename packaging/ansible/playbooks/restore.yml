@@ -25,6 +25,16 @@
     - name: Prepare the host
       ansible.builtin.import_tasks: tasks/prepare.yml
 
+    - name: Refuse an older copy of the site
+      ansible.builtin.assert:
+        that: not tocsin_site.is_older or tocsin_overwrite | default(false) | bool
+        fail_msg: >-
+          A newer copy of the site was applied to this host, so this copy could bring back removed
+          logins. Pull or get that copy, and run `tocsin site`. To use this copy, add
+          -e tocsin_overwrite=true.
+        quiet: true
+      when: tocsin_is_site | default(false)
+
     # One task for each role: Ansible evaluates both sides of an `if`, and a site has lb.yml only
     # for its balancers.
     - name: Check the system, and that the node's ports are free
@@ -41,6 +51,9 @@
 
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
+
+    - name: Record the site's revision
+      ansible.builtin.import_tasks: tasks/record_revision.yml
 
     - name: Provide the cluster secret
       ansible.builtin.import_tasks: tasks/secret.yml

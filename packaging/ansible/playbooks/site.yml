@@ -17,8 +17,9 @@
     - name: Check the files to delete
       ansible.builtin.assert:
         that:
-          - item is match('\w[^/]*(/\w[^/]*)*$') and item != 'cluster.secret'
+          - item is match('[.]?\w[^/]*(/[.]?\w[^/]*)*$') and item != 'cluster.secret'
           - (tocsin_source ~ '/node/' ~ item) is not exists
+          - (tocsin_source ~ '/lb/' ~ item) is not exists or not tocsin_is_site | default(false)
           - (tocsin_source ~ '/hosts/' ~ inventory_hostname ~ '/' ~ item) is not exists
         fail_msg: >-
           tocsin_delete takes paths relative to /etc/tocsin, such as teams/db.yml, but not
@@ -35,6 +36,33 @@
     - name: Show the plan
       ansible.builtin.import_tasks: tasks/show_plan.yml
       when: tocsin_shows_changes
+
+    - name: List the files that leave the hosts
+      ansible.builtin.debug:
+        msg: >-
+          The site no longer has {{ tocsin_leftovers | join(', ') }}. The hosts move these files to
+          /var/lib/tocsin-setup/backups.
+      when: tocsin_leftovers | length > 0
+      run_once: true
+
+    - name: List the files that stay although this copy of the site lacks them
+      ansible.builtin.debug:
+        msg: >-
+          The hosts keep {{ tocsin_kept | join(', ') }}, which Git ignores or the configuration
+          names. To remove such a file, add -e tocsin_delete=NAME.
+      when: tocsin_kept | length > 0
+      run_once: true
+
+    # Without a team's file, the new node would send that team's alerts to the default receiver.
+    - name: Check that a new node gets all files
+      ansible.builtin.assert:
+        that: not tocsin_node_plan.is_new or tocsin_kept_on_nodes | difference(tocsin_node_plan.kept) | length == 0
+        fail_msg: >-
+          This copy of the site lacks {{ tocsin_kept_on_nodes | join(', ') }}, which the other
+          nodes have. Put these files into node/, and run `tocsin site` again. If they are no
+          longer needed, add -e tocsin_delete=NAME.
+        quiet: true
+      when: tocsin_is_node
 
     - name: Check that the balancers will still reach the nodes
       ansible.builtin.import_tasks: tasks/guard_balancers.yml
@@ -76,18 +104,13 @@
 
     # First on all hosts, so that no other copy of the site reverts an interrupted run.
     - name: Record the site's revision
-      ansible.builtin.copy:
-        content: "{{ tocsin_site.revision }}\n"
-        dest: /var/lib/tocsin-setup/site-revision
-        mode: "0600"
-      changed_when: false
-      diff: false
-      when: tocsin_is_site | default(false)
+      ansible.builtin.import_tasks: tasks/record_revision.yml
 
     - name: Provide the cluster secret
       ansible.builtin.include_tasks: tasks/secret.yml
       vars:
-        tocsin_seed_file: "{{ tocsin_source ~ '/cluster.secret' if tocsin_is_site | default(false) else '' }}"
+        tocsin_site_secret: "{{ tocsin_source }}/cluster.secret"
+        tocsin_seed_file: "{{ tocsin_site_secret if tocsin_is_site | default(false) and tocsin_site_secret is file else '' }}"
       when: tocsin_node_plans | map(attribute='has_secret') is not all
 
     - name: Let the balancers use both the old and the new node settings during the change

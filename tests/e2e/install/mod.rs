@@ -9,3 +9,4 @@ mod migrate_corpus;
 mod monitoring;
 mod packaging;
 mod setup;
+mod site;

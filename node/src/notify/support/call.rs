@@ -328,7 +328,9 @@ pub(crate) fn hash(group_key: &str) -> String {
     hex(ring::digest::digest(&ring::digest::SHA256, group_key.as_bytes()).as_ref())
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
+/// The bytes as lower-case hexadecimal digits.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -11,6 +11,12 @@
       .rpm file. A URL also needs tocsin_package_sha256.
     quiet: true
 
+- name: Check the setup's options
+  ansible.builtin.assert:
+    that: tocsin_setup_options | default([]) is not string
+    fail_msg: "tocsin_setup_options must be a list, such as: [--allow-from, 203.0.113.0/24]"
+    quiet: true
+
 - name: Warn of a configuration inside the inventory
   ansible.builtin.debug:
     msg: >-
@@ -21,7 +27,7 @@
   when: (tocsin_source | realpath).startswith(item ~ '/')
   run_once: true
 
-- name: Check that the site is complete, and has this host's CA
+- name: Check that the site is complete, and fits this host's CA and secrets
   tocsin.cluster.check_site:
     files: >-
       {{ lookup('tocsin.cluster.files', tocsin_source, 'host' if tocsin_is_node else 'lb',

@@ -34,6 +34,7 @@ tocsin_node_addresses: >-
 tocsin_bare_node:
   role: node
   package: "{{ tocsin_staged_package }}"
+  downgrade: "{{ tocsin_downgrade | default(false) }}"
   peers: "{{ tocsin_node_addresses }}"
   options: >-
     {{ tocsin_setup_options | default([]) | map('string') | list
@@ -44,14 +45,23 @@ tocsin_node_service: >-
 tocsin_lb_service:
   role: lb
   package: "{{ tocsin_staged_package }}"
+  downgrade: "{{ tocsin_downgrade | default(false) }}"
+  delete: "{{ tocsin_deletions if tocsin_is_site | default(false) else [] }}"
   peers: >-
-    {{ tocsin_node_addresses.split(',') | map('regex_replace', '^(.*:.*)$', '[\\1]')
+    {{ tocsin_node_addresses.split(',') | map('regex_replace', '^(.*:.*)$', '[\1]')
     | map('regex_replace', '$', ':' ~ tocsin_port | default(9093)) | join(',') }}
   options: "{{ tocsin_setup_options | default([]) | map('string') | list }}"
   files: "{{ lookup('tocsin.cluster.files', tocsin_source, 'lb', inventory_hostname) }}"
 
 tocsin_node_plans: "{{ tocsin_playing_nodes | map('extract', hostvars, 'tocsin_node_plan') | list }}"
 tocsin_lb_plans: "{{ tocsin_playing_balancers | map('extract', hostvars, 'tocsin_lb_plan') | list }}"
+# The files that some host deletes, because the site no longer has them.
+tocsin_leftovers: >-
+  {{ (tocsin_node_plans + tocsin_lb_plans) | map(attribute='leftovers') | flatten | unique | list }}
+# The files that stay on some host, although this copy of the site lacks them.
+tocsin_kept_on_nodes: "{{ tocsin_node_plans | map(attribute='kept') | flatten | unique | list }}"
+tocsin_kept: >-
+  {{ (tocsin_kept_on_nodes + tocsin_lb_plans | map(attribute='kept') | flatten) | unique | list }}
 # What the nodes have found out about this balancer.
 tocsin_links: >-
   {{ tocsin_playing_nodes

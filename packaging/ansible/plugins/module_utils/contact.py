@@ -13,6 +13,7 @@ from .endpoint import trusting
 from .host import CONFIG, INSTALLED, STAGE, Json, read, run
 
 AMTOOL_CONFIG = Path("/etc/amtool/config.yml")
+HOST_LOGIN = CONFIG / "host-login.yml"
 TIMEOUT_SECONDS = 5
 
 
@@ -65,6 +66,12 @@ def node_contacts(address: str) -> Iterator[Contact]:
     url = urlsplit(node_url())
     if url.hostname:
         yield local(url.geturl())
+
+        # Without a URL, doctor uses a site's login too, but asks this host's balancer first.
+        if HOST_LOGIN.exists():
+            contact = Contact(url.geturl())
+            contact.options.append(f"--http.config.file={HOST_LOGIN}")
+            yield contact
 
         # A login is in amtool's HTTP settings, which verify the certificate.
         text = (read(AMTOOL_CONFIG) or b"").decode(errors="replace")

@@ -1,12 +1,20 @@
 """The binary of a package that may not be installed yet."""
 
 import os
+import shutil
 from pathlib import Path
 
 from .host import INSTALLED, STAGE, Failure, output, run
 
 # For hosts whose /var forbids programs.
 OUTSIDE_STAGE = Path("/usr/lib/tocsin-staged")
+
+EDITABLE_FILES = (
+    "/etc/tocsin/alertmanager.yml",
+    "/etc/tocsin/lb.yml",
+    "/etc/default/tocsin-node",
+    "/etc/sysconfig/tocsin-node",
+)
 
 UNPACK_DEB = 'dpkg-deb --fsys-tarfile "$0" | tar -xOf - ./usr/bin/tocsin'
 UNPACK_RPM = (
@@ -41,7 +49,19 @@ def refuse_downgrade(package: Path) -> None:
     present = run(["dpkg-query", "--show", "--showformat=${Version}", "tocsin"]).stdout
     wanted = output(["dpkg-deb", "--field", package, "Version"]).strip()
     if run(["dpkg", "--compare-versions", wanted, "lt", present]).returncode == 0:
-        raise Failure(f"tocsin_package is {wanted}, but the newer {present} is installed")
+        raise Failure(
+            f"tocsin_package is {wanted}, but the newer {present} is installed. To roll back, add "
+            "-e tocsin_downgrade=true."
+        )
+
+
+def is_unchanged(path: Path) -> bool:
+    """Whether the path is one of the package's files for users to edit, and nobody has done so."""
+    if str(path) not in EDITABLE_FILES:
+        return False
+
+    verified = run(["dpkg" if shutil.which("dpkg") else "rpm", "--verify", "tocsin"])
+    return not verified.stderr and str(path) not in verified.stdout.split()
 
 
 def unpacked_path() -> Path:

@@ -7,8 +7,8 @@ import tempfile
 from pathlib import Path
 from typing import List, Optional, Sequence
 
-from . import tree, unit
-from .host import BACKUPS, CONFIG, STAGE, Failure, Json, output, run, warn
+from . import leftovers, tree, unit
+from .host import BACKUPS, CONFIG, STAGE, Failure, Json, output, read, run, warn
 from .package import OUTSIDE_STAGE, program_of
 
 SERVICE: Json = {
@@ -20,6 +20,7 @@ SERVICE: Json = {
         "peers": {"required": True},
         "options": {"type": "list", "elements": "str", "default": []},
         "delete": {"type": "list", "elements": "str", "default": []},
+        "downgrade": {"type": "bool", "default": False},
         # From the lookup tocsin.cluster.files.
         "files": {"no_log": True},
     },
@@ -46,7 +47,7 @@ class Service:
         self.package = Path(wanted["package"])
         self.peers: str = wanted["peers"]
         self.options: List[str] = wanted["options"]
-        self.deletions: List[str] = wanted["delete"]
+        self.may_downgrade = bool(wanted.get("downgrade"))
         self.program = program_of(self.package)
         # With the installed service's ports, tocsin-setup keeps a restricted firewall restricted.
         self.ports_before: List[int] = []
@@ -59,14 +60,25 @@ class Service:
         self.files: tree.Files = {
             name: base64.b64decode(content) for name, content in packed.get("files", {}).items()
         }
-        # Of a site, the oldest first.
-        self.revisions: List[str] = packed.get("revisions", [])
+        # What the lookup says about a site. It is empty for any other inventory.
+        self.site: Json = packed.get("site", {})
+        # The files that the site's Git rules ignore.
+        self.ignored: List[str] = self.site.get("ignored", [])
         self.flags_file: Optional[Path] = None
         # With the node's own addresses and peers; known after a preview.
         self.merged_flags_file: Optional[Path] = None
         if "flags" in packed:
             self.flags_file = self.scratch / "tocsin-node"
             self.flags_file.write_bytes(base64.b64decode(packed["flags"]))
+
+        # Earlier runs have installed the `absent` files, which this copy of the site lacks.
+        absent = [name for name in self.site.get("absent", []) if name not in wanted["delete"]]
+        flags = read(self.flags_file or unit.flags_file("node")) or b""
+        self.kept = sorted(
+            leftovers.staying(absent, wanted["delete"], self.ignored, self.files, flags)
+        )
+        self.leftovers = [name for name in absent if name not in self.kept]
+        self.deletions: List[str] = [*wanted["delete"], *self.leftovers]
 
         self.overlay = self.scratch / "new"
         self.overlay.mkdir()
@@ -101,6 +113,8 @@ class Service:
         words += [f"--backup-dir={BACKUPS}", *self.options, *options]
 
         variables = {"TOCSIN_SETUP_PORTS_BEFORE": " ".join(map(str, self.ports_before))}
+        if self.may_downgrade:
+            variables["TOCSIN_SETUP_DOWNGRADE"] = "yes"
         if OUTSIDE_STAGE.exists():
             variables["TOCSIN_SETUP_PROGRAM"] = str(OUTSIDE_STAGE)
         done = run([*wrapper, *words], variables=variables, timeout=SETUP_SECONDS)
@@ -124,6 +138,11 @@ class SetupRun:
         """Port and source of each new rule."""
         lines = [line for line in self.results if line.startswith("firewall=")]
         return [line.partition("=")[2].split(",") for line in lines]
+
+    def drop_plain_warnings(self) -> None:
+        """Keeps the warnings that have a code, and all that a failed run has said."""
+        if self.code == 0:
+            self.stderr = "\n".join(found.group() for found in CODED_WARNING.finditer(self.stderr))
 
     def report(self, needs_complete_files: bool = False, expected: Sequence[str] = ()) -> None:
         """Fails, or passes the warnings on, except those whose code is `expected`."""

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Dict, List, Sequence
 
+from . import package
 from .host import BACKUPS, CONFIG, STAGE, output, read, warn
 
 # By relative path. The name of a directory ends with a slash.
@@ -43,14 +44,15 @@ def install(files: Files, deletions: Sequence[str] = ()) -> bool:
     # A node loads web.yml by itself, so certificates come first.
     for name in sorted(found, key=lambda name: (name.endswith((".yml", ".yaml")), name)):
         path = CONFIG / name
-        if found[name] in ("change", "delete"):
-            for old in [path, *(path.rglob("*") if path.is_dir() else [])]:
-                keep_edits(old)
-
         if found[name] == "delete":
+            for old in [path, *(path.rglob("*") if path.is_dir() else [])]:
+                keep_deleted(old)
             remove(path)
-        else:
-            write(CONFIG, name, files[name])
+            continue
+
+        if found[name] == "change":
+            keep_edits(path)
+        write(CONFIG, name, files[name])
 
     remember([CONFIG / name for name in files])
     return bool(found)
@@ -131,15 +133,28 @@ def is_edited(path: Path) -> bool:
 
 
 def keep_edits(path: Path) -> None:
-    """Backs up a file, unless the playbooks have written its content."""
+    """Backs up a file, unless the playbooks or the package have written its content."""
     if not path.is_file() or sums().get(str(path)) == digest(path.read_bytes()):
         return
+    if package.is_unchanged(path):
+        return
 
+    reason = "was edited on the host" if is_edited(path) else "may have been edited on the host"
+    warn(f"{path} {reason}; its backup is {back_up(path)}")
+
+
+def keep_deleted(path: Path) -> None:
+    """Backs up a file in any case, because the site may have lost it by mistake."""
+    if is_edited(path):
+        keep_edits(path)
+    elif path.is_file():
+        back_up(path)
+
+
+def back_up(path: Path) -> Path:
     BACKUPS.mkdir(mode=0o700, exist_ok=True)
     copy = BACKUPS / time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()) / path.relative_to("/")
     copy.parent.mkdir(parents=True, exist_ok=True)
     copy.touch(mode=0o600)
     copy.write_bytes(path.read_bytes())
-
-    reason = "was edited on the host" if is_edited(path) else "may have been edited on the host"
-    warn(f"{path} {reason}; its backup is {copy}")
+    return copy

@@ -1,12 +1,14 @@
 """Installs a service's files, and reloads, restarts or starts the service as its plan says."""
 
-from ..module_utils import balancer, bridge, tree, unit
+from ..module_utils import balancer, bridge, leftovers, tree, unit
 from ..module_utils.host import CONFIG, Json, serve
 from ..module_utils.service import DELETION_MARK, SERVICE, Service
 
 
 def apply(service: Json, plan: Json) -> Json:
     wanted = Service(service)
+    leftovers.remember_ignored(wanted.files, wanted.ignored)
+
     work = apply_node if wanted.role == "node" else apply_balancer
     return {"changed": work(wanted, plan)}
 
@@ -39,6 +41,11 @@ def apply_balancer(service: Service, plan: Json) -> bool:
 
     has_changed = balancer.load(files)
     tree.remove(bridge.DIRECTORY)
+
+    # Only now, because a failed reload brings back a configuration that may need these files.
+    if tree.install({}, service.deletions):
+        balancer.load({})
+        has_changed = True
 
     was_edited = tree.is_edited(CONFIG / "lb.yml")
     has_changed |= set_up(service, plan)

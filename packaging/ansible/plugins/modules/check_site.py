@@ -1,18 +1,26 @@
-"""Refuses a site whose CA this host does not trust."""
+"""Refuses a site whose CA this host does not trust, or whose secrets for this host nobody has."""
 
 import base64
 import json
 
-from ..module_utils import site
+from ..module_utils import leftovers, site
 from ..module_utils.host import Json, serve
 
 
 def check_site(files: str) -> Json:
-    """`files` is from the lookup tocsin.cluster.files, which also refuses an outdated site."""
+    """`files` is from the lookup tocsin.cluster.files, which also refuses an edited site."""
     packed = json.loads(base64.b64decode(files))
+    contents = {name: base64.b64decode(content) for name, content in packed["files"].items()}
 
-    site.refuse_foreign_authority(base64.b64decode(packed["files"]["ca.crt"]))
-    return {"revision": packed["revisions"][-1]}
+    site.refuse_foreign_authority(contents["ca.crt"])
+    site.require_secrets(contents, packed["site"]["token_hash"])
+
+    applied = site.applied_revision()
+    return {
+        "revision": packed["site"]["revision"],
+        "is_older": bool(applied) and applied not in packed["site"]["known_revisions"],
+        "installed": leftovers.installed(),
+    }
 
 
 if __name__ == "__main__":

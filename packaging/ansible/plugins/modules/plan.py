@@ -30,10 +30,12 @@ def plan(
     service: Json, address: str, balancers: Dict[str, str], compare_routes: bool, overwrite: bool
 ) -> Json:
     wanted = Service(service)
-    if wanted.revisions:
+    if wanted.site:
         site.refuse_node_without_routes(wanted)
+        site.refuse_empty_folder(wanted)
 
-    package.refuse_downgrade(wanted.package)
+    if not wanted.may_downgrade:
+        package.refuse_downgrade(wanted.package)
     is_installed = INSTALLED.exists()
     is_running = unit.is_running(wanted.role)
     present = wanted.present_settings()
@@ -54,7 +56,8 @@ def plan(
     if wanted.role == "lb" and read(CONFIG / "lb.yml") != read(wanted.overlay / "lb.yml"):
         files.setdefault("lb.yml", "change" if is_installed else "add")
 
-    if wanted.revisions and not overwrite:
+    if wanted.site and not overwrite:
+        site.refuse_superseded_files(wanted)
         site.refuse_unknown_settings(wanted, files, list(setting_lines(present, future)))
 
     action = action_of(wanted.role, setup, bool(files)) if is_running else "start"
@@ -62,6 +65,9 @@ def plan(
     result = {
         "is_installed": is_installed,
         "is_running": is_running,
+        "is_new": not unit.is_in_use(wanted.role),
+        "kept": wanted.kept,
+        "leftovers": wanted.leftovers,
         "action": action,
         "needs_setup": setup.has("changed"),
         "has_new_flags": setup.has("flags_changed"),

@@ -1,7 +1,7 @@
 """Single steps of a setup, for the playbooks that start the nodes themselves."""
 
 from pathlib import Path
-from typing import Optional, Sequence
+from typing import Optional
 
 from ..module_utils import tree
 from ..module_utils.host import CONFIG, Json, serve
@@ -36,12 +36,8 @@ def preview_flags(service: Service) -> bool:
 
 
 def write_flags(service: Service) -> bool:
-    return merge_flags(service, MIGRATION_WARNINGS)
-
-
-def merge_flags(service: Service, expected: Sequence[str] = ()) -> bool:
     setup = service.set_up(["--no-start"])
-    setup.report(expected=expected)
+    setup.report(expected=MIGRATION_WARNINGS)
     return setup.has("changed")
 
 
@@ -53,10 +49,15 @@ def restore_flags(service: Service) -> bool:
         config.replace(aside)
 
     try:
-        return merge_flags(service)
+        setup = service.set_up(["--no-start"])
     finally:
         if aside.exists():
             aside.replace(config)
+
+    # The files that the flags name are restored next, and `check_files` then looks for them.
+    setup.drop_plain_warnings()
+    setup.report()
+    return setup.has("changed")
 
 
 STEPS = {

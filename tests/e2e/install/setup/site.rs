@@ -134,7 +134,7 @@ fn a_later_setup_keeps_what_was_edited_on_the_host() {
     let kept = ["ca.crt", "tocsin.key", "host.token"].map(|name| format!("etc/tocsin/{name}"));
     let before = (kept.each_ref().map(|file| host.read(file)), host.read("etc/tocsin/tocsin.crt"));
 
-    host.site("site", 0);
+    host.site("site --nodes 203.0.113.10=node1.example", 0);
     let said = host.install_site();
     assert!(said.contains("secret stays") && said.contains("access.yml has edits"), "{said}");
     assert!(!host.site_file("calls").contains("systemctl restart"));
@@ -166,6 +166,21 @@ fn the_folder_of_another_host_or_role_is_refused() {
     host.site("site --balancers 203.0.113.10", 0);
     host.put("etc/tocsin/web.yml", "# The node's.");
     host.ends_with(&["lb", "--site", &folder(OWN_FOLDER)], 1, "move /etc/tocsin/web.yml away");
+}
+
+#[test]
+fn a_folder_without_the_present_secrets_is_refused() {
+    let host = Host::with_site();
+    let folder = host.path(OWN_FOLDER).display().to_string();
+    let token = host.path(OWN_FOLDER).join("host.token");
+
+    fs::write(&token, "a-token-that-a-colleague-has-replaced\n").unwrap();
+    host.site("site", 0);
+    host.ends_with(&["node", "--site", &folder], 1, "lacks the host's present key or token");
+
+    fs::remove_file(&token).unwrap();
+    host.site("site", 0);
+    host.ends_with(&["node", "--site", &folder], 1, "lacks the host's present key or token");
 }
 
 #[test]
