@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        level: [roots, container, hosts, secure, two-balancers, migration, services, rpm, upgrade,
+        level: [roots, container, hosts, secure, clones, two-balancers, migration, services, rpm, upgrade,
           ansible, ansible-migration]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
