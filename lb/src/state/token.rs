@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use ring::hmac;
 use tocsin_service::secret::{read_file, shown_path};
 
 use crate::config::StatsOptions;
@@ -106,6 +108,20 @@ impl Token {
         same(&self.token.load(), text)
     }
 
+    /// The value of the dashboard's cookie.
+    ///
+    /// Browsers send a cookie to every port of a host, so it must not reveal the token. The value
+    /// follows from the token alone, so it lasts as long as the token does, without any session.
+    pub(crate) fn cookie(&self) -> String {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.token.load().as_bytes());
+
+        BASE64_URL_SAFE_NO_PAD.encode(hmac::sign(&key, b"tocsin lb dashboard cookie"))
+    }
+
+    pub(crate) fn is_cookie(&self, text: &str) -> bool {
+        same(&self.cookie(), text)
+    }
+
     /// Whether `text` is the key of the forms.
     pub(crate) fn is_key(&self, text: &str) -> bool {
         same(&self.key, text)
@@ -140,6 +156,21 @@ mod tests {
             Token { token: ArcSwap::from_pointee("abc".into()), key: "k".into(), is_random: false };
         assert!(token.is("abc") && !token.is("ab") && !token.is("abcd") && !token.is("abd"));
         assert_eq!(format!("{token:?}"), "<secret>");
+    }
+
+    #[test]
+    fn the_cookie_follows_the_token_and_neither_passes_for_the_other() {
+        let token = |text: &str, key: &str| Token {
+            token: ArcSwap::from_pointee(text.into()),
+            key: key.into(),
+            is_random: false,
+        };
+        let first = token("abc", "first process");
+        let cookie = first.cookie();
+
+        assert!(token("abc", "next process").is_cookie(&cookie));
+        assert!(!token("abd", "first process").is_cookie(&cookie));
+        assert!(!first.is(&cookie) && !first.is_cookie("abc"));
     }
 
     #[test]

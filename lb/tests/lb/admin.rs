@@ -212,15 +212,20 @@ fn a_browser_signs_in_once_and_its_forms_carry_a_key() {
 fn the_pages_own_forms_are_told_the_cause() {
     let m = managed(AdminMode::Token, Level::Admin);
     let token = socket(&m.path, "show admin-token").trim().to_owned();
-    let (cookie, bearer) = (
-        format!("Cookie: tocsin_lb_token={token}\r\n"),
-        format!("Authorization: Bearer {token}\r\n"),
-    );
+    let signed = m.lb.tell("POST /stats", "", &format!("token={token}"));
+    let cookie = signed.value("set-cookie").unwrap().split(';').next().unwrap();
+    let cookie_as_bearer =
+        format!("Authorization: Bearer {}\r\n", cookie.split_once('=').unwrap().1);
+    let cookie = format!("Cookie: {cookie}\r\n");
+    let bearer = format!("Authorization: Bearer {token}\r\n");
+    assert!(!cookie.contains(&token));
+
     let foreign = format!("{bearer}Origin: http://other\r\n");
     let off = managed(AdminMode::Off, Level::Admin);
     for (lb, fields, form, expected) in [
         (&m.lb, "", "token=wrong", "refused: that is not the admin token."),
         (&m.lb, "", "s=n1&action=drain", "refused: you are not signed in"),
+        (&m.lb, &cookie_as_bearer, "s=n1&action=drain", "refused: you are not signed in"),
         (&m.lb, &cookie, "s=n1&action=drain&key=old", "refused: the balancer has restarted"),
         (&m.lb, &foreign, "s=n1&action=drain", "refused: the form came from another site"),
         (&off.lb, "", "s=n1&action=drain", "refused: changes are turned off"),

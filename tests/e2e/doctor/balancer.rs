@@ -65,12 +65,14 @@ fn nodes_behind_a_login_are_unknown_without_credentials_and_sign_in() {
 
     site.finds(site.stats, "status_unknown", "after sign-in");
     shows(site.stats, "/stats", "Firing</dt><dd>unknown<");
-    let cookie = format!("tocsin_lb_token={ADMIN_TOKEN}");
+    let form = format!("token={ADMIN_TOKEN}");
+    let signed_in = http::request(site.stats, "POST", "/stats", &[], &form).expect("answers");
+    let cookie = signed_in.header("set-cookie").and_then(|text| text.split(';').next()).unwrap();
     for (path, name) in [("/stats", ">n0<"), ("/api/v2/status/health", "\"n0\"")] {
         let get =
             |headers: &[_]| http::request(site.stats, "GET", path, headers, "").expect("answers");
         assert!(!get(&[]).body.contains(name));
-        assert!(get(&[("Cookie", &*cookie)]).body.contains(name));
+        assert!(get(&[("Cookie", cookie)]).body.contains(name));
     }
 }
 

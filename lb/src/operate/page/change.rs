@@ -109,8 +109,8 @@ fn sign_in(
     } else if !lb.admin.is(token) {
         refused(Cause::WrongToken)
     } else {
-        redirect(view.with(|view| view.has_form = false).address())
-            .with("Set-Cookie", format!("{COOKIE}={token}; Path=/; HttpOnly; SameSite=Strict"))
+        let cookie = format!("{COOKIE}={}; Path=/; HttpOnly; SameSite=Strict", lb.admin.cookie());
+        redirect(view.with(|view| view.has_form = false).address()).with("Set-Cookie", cookie)
     };
     answer.with("Cache-Control", "no-store")
 }

@@ -10,14 +10,14 @@ use crate::http::users::Users;
 use crate::operate::query::query_value;
 use crate::state::Balancer;
 
-/// Cookie that holds the admin token in a browser.
+/// The cookie of a browser that has signed in with the admin token.
 pub(super) const COOKIE: &str = "tocsin_lb_token";
 
 #[derive(Debug, Default)]
 pub(super) struct Credentials {
     /// Token of `Authorization: Bearer`.
     bearer: String,
-    /// Token of the cookie.
+    /// The value of the cookie.
     cookie: String,
     /// `Origin` without the scheme.
     origin: Option<String>,
@@ -71,7 +71,7 @@ impl Credentials {
     }
 
     pub(super) fn has_token(&self, lb: &Balancer) -> bool {
-        lb.admin.is(&self.bearer) || lb.admin.is(&self.cookie)
+        lb.admin.is(&self.bearer) || lb.admin.is_cookie(&self.cookie)
     }
 
     pub(super) fn is_signed_in(&self, lb: &Balancer) -> bool {
@@ -92,7 +92,7 @@ impl Credentials {
             AdminMode::Any => Ok(()),
             AdminMode::Basic if self.user.is_some() => Ok(()),
             AdminMode::Token if lb.admin.is(&self.bearer) => Ok(()),
-            AdminMode::Token if lb.admin.is(&self.cookie) => {
+            AdminMode::Token if lb.admin.is_cookie(&self.cookie) => {
                 lb.admin.is_key(&query_value(form, "key")).then_some(()).ok_or(Cause::OldForm)
             }
             AdminMode::Basic | AdminMode::Token => Err(Cause::SignedOut),
