@@ -24,7 +24,7 @@ struct GroupsPage {
     /// Words that a label must contain, typed into the same field.
     text: String,
     receiver: String,
-    mistake: String,
+    filter_problem: String,
     count: usize,
     groups: Vec<GroupState>,
     previous: String,
@@ -68,7 +68,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         request,
         &GroupsPage {
             f,
-            mistake: params.mistake(),
+            filter_problem: params.problem(),
             count: found.len(),
             groups: worst_first(shown.collect()),
             previous: if params.page > 0 { turned(params.page - 1) } else { String::new() },

@@ -60,7 +60,7 @@ struct HistoryPage<'a> {
     /// Words that a label must contain, typed into the same field.
     text: String,
     is_filtered: bool,
-    mistake: String,
+    filter_problem: String,
     /// Why the period cannot be read; empty if it can.
     wrong_period: String,
     /// The text of each option in effect, and the link without that option.
@@ -177,7 +177,7 @@ impl<'a> HistoryPage<'a> {
             filter: params.filter(),
             text: params.text(),
             is_filtered: is_searched || !params.receiver.is_empty() || !result.is_empty(),
-            mistake: params.mistake(),
+            filter_problem: params.problem(),
             wrong_period: String::new(),
             chosen: chosen(request, tab),
             exports: ["csv", "json"].map(|name| address(request, &SELECTION, ("format", name))),

@@ -28,7 +28,7 @@ struct ReportPage<'a> {
     filter: String,
     /// The matchers, if the field has words.
     matchers: String,
-    mistake: String,
+    filter_problem: String,
     by: String,
     receiver: &'a str,
     receivers: Vec<String>,
@@ -72,7 +72,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             f: Frame::new(app, request, "report", "cluster"),
             filter: if text.is_empty() { filter.clone() } else { text.clone() },
             matchers: if text.is_empty() { String::new() } else { filter.clone() },
-            mistake: params.mistake(),
+            filter_problem: params.problem(),
             csv: format!("report{}", link::query(csv)),
             rows: shown.into_iter().map(|row| (history(&row), row)).collect(),
             more: ranked.count().saturating_sub(ROWS_MAX),

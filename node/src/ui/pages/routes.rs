@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::{MatchOp, Matcher, parse_matchers};
+use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::mute::{Intervals, out_of_hours};
 use tocsin_core::route::{GroupBy, Route, RouteIndex, Routes};
 use tocsin_go::regex::quote_meta;
@@ -21,9 +21,8 @@ use crate::engine::{AlertQuery, Delivery, DeliveryState, Failing, GroupQuery, Ta
 use crate::health::{Failures, cause};
 use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::marks::{ShownPhrase, prediction};
-use crate::ui::parts::params::lacks_commas;
 use crate::ui::parts::when::When;
-use crate::ui::parts::{link, words};
+use crate::ui::parts::{link, typed, words};
 
 #[derive(Template)]
 #[template(path = "routes.html", whitespace = "minimize")]
@@ -267,22 +266,26 @@ fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    let mode = app.engine.matcher_mode();
-    let words: Result<Vec<_>, _> =
-        words::split(text).map(|word| parse_matchers(word, mode)).collect();
-    let parsed: Vec<Matcher> = match words {
-        Ok(words) if !text.contains(',') || text.contains('"') => {
-            words.into_iter().flat_map(|one| one.value.0).collect()
-        }
-        _ => match parse_matchers(text, mode).map_err(|error| error.to_string())?.value {
-            all if lacks_commas(text, &all) => {
-                return Err("put commas between labels, or quotes around a value".to_owned());
-            }
-            all => all.0,
-        },
+
+    let read = |text| typed::read(text, app.engine.matcher_mode());
+    let lists = match words::split(text).map(read).collect() {
+        Ok(words) if !text.contains(',') || text.contains('"') => words,
+        _ => vec![read(text)?],
     };
+
+    // The page would name a receiver for labels that nobody has meant.
+    if let Some(hint) = lists.iter().find_map(|list| list.hint.clone()) {
+        return Err(hint);
+    }
+
+    let parsed = Vec::from_iter(lists.into_iter().flat_map(|list| list.matchers.0));
     if let Some(other) = parsed.iter().find(|matcher| matcher.op() != MatchOp::Equal) {
         return Err(format!("{other}: an alert has labels, such as severity=\"critical\""));
+    }
+
+    let mut names = HashSet::new();
+    if let Some(name) = parsed.iter().map(Matcher::name).find(|name| !names.insert(*name)) {
+        return Err(format!("{name} is given twice, but an alert has one value for each label"));
     }
     Ok(Some(Labels::new(parsed.iter().map(|matcher| (matcher.name(), matcher.value())))))
 }

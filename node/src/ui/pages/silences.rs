@@ -49,7 +49,7 @@ struct SilencesPage {
     filter: String,
     text: String,
     idle: bool,
-    mistake: String,
+    filter_problem: String,
     done: String,
     count: usize,
     silences: Vec<ShownSilence>,
@@ -275,7 +275,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             filter: params.filter(),
             text,
             idle,
-            mistake: params.mistake(),
+            filter_problem: params.problem(),
             done: done(query),
             count,
             silences: rows

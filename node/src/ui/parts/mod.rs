@@ -25,5 +25,6 @@ pub(crate) mod story;
 pub(super) mod submission;
 pub(super) mod survey;
 pub(super) mod timeline;
+pub(super) mod typed;
 pub(super) mod when;
 pub(super) mod words;

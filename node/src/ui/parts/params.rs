@@ -6,11 +6,11 @@
 //! hides acknowledged alerts.
 
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
+use tocsin_core::matcher::{Matcher, Matchers, Mode};
 use tocsin_core::silence;
 use tocsin_go::regex::Regex;
 
-use super::{link, words};
+use super::{link, typed, words};
 use crate::app::Query;
 use crate::engine::AcknowledgedAlert;
 use crate::message::cut::short_line;
@@ -73,6 +73,8 @@ pub(crate) struct AlertsParams {
     pub(crate) words: Vec<String>,
     /// Invalid filters, each with the reason.
     pub(crate) mistakes: Vec<(String, String)>,
+    /// About valid matchers that are probably not what was meant.
+    pub(crate) hints: Vec<String>,
     /// The regular expression as written; empty for all.
     pub(crate) receiver: String,
     pub(crate) receiver_regex: Option<Regex>,
@@ -113,12 +115,6 @@ pub(crate) fn holds(text: &str, word: &str) -> bool {
         }
     }
     false
-}
-
-/// Whether a text such as `a=b c=d` was read as one matcher.
-pub(crate) fn lacks_commas(text: &str, parsed: &Matchers) -> bool {
-    let swallows_another = |one: &Matcher| one.value().contains(' ') && one.value().contains('=');
-    !text.contains('"') && parsed.iter().any(swallows_another)
 }
 
 impl AlertsParams {
@@ -194,18 +190,16 @@ impl AlertsParams {
             return;
         }
 
-        match parse_matchers(text, mode) {
-            Ok(parsed) if lacks_commas(text, &parsed.value) => {
-                self.mistakes.push((text.to_owned(), "put commas between matchers".to_owned()));
-            }
-            Ok(parsed) => {
-                for matcher in parsed.value.0 {
+        match typed::read(text, mode) {
+            Ok(typed) => {
+                self.hints.extend(typed.hint);
+                for matcher in typed.matchers.0 {
                     if !self.matchers.contains(&matcher) {
                         self.matchers.push(matcher);
                     }
                 }
             }
-            Err(error) => self.mistakes.push((text.to_owned(), error.to_string())),
+            Err(why) => self.mistakes.push((text.to_owned(), why)),
         }
     }
 
@@ -257,6 +251,14 @@ impl AlertsParams {
     /// The first invalid filter with its reason; empty without any.
     pub(crate) fn mistake(&self) -> String {
         self.mistakes.first().map_or_default(|(text, why)| format!("{text}: {why}"))
+    }
+
+    /// What a page says about its filter: the first mistake, or else the first hint. May be empty.
+    pub(crate) fn problem(&self) -> String {
+        if self.mistakes.is_empty() {
+            return self.hints.first().cloned().unwrap_or_default();
+        }
+        format!("Ignored, not a valid filter: {}", self.mistake())
     }
 
     /// Shows alerts whatever suppresses them.

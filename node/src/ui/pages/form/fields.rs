@@ -11,9 +11,10 @@ use tocsin_service::clock::time_zone;
 use super::times::follow;
 use crate::app::{App, Query};
 use crate::message::HOSTS;
-use crate::ui::parts::params::{TOO_COSTLY, lacks_commas};
+use crate::ui::parts::params::TOO_COSTLY;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, of_typed_host};
 use crate::ui::parts::submission::is_part;
+use crate::ui::parts::typed::{self, TypedMatchers};
 
 /// Matchers of one form.
 pub(super) const ROWS_MAX: usize = 64;
@@ -70,14 +71,17 @@ pub(super) struct MatcherRow {
     pub(super) values: Vec<String>,
     /// The visitor has added the row to a form with further silences, which get it too.
     pub(super) is_added: bool,
-    /// The value is that of an alert, a silence or a quoted matcher, so its blanks are meant.
+    /// The value is that of an alert, a silence or a quoted matcher, so its blanks and quotes are
+    /// meant.
     pub(super) is_exact: bool,
 }
 
 impl MatcherRow {
-    /// Whether the form must remember that the value's blanks are meant.
-    pub(super) fn has_exact_blanks(&self) -> bool {
-        self.is_exact && self.value.contains(char::is_whitespace)
+    /// Whether the form must remember that the value's blanks or quotes are meant.
+    pub(super) fn must_stay_exact(&self) -> bool {
+        let is_quoted = typed::inside_quotes(&self.value).is_some();
+
+        self.is_exact && (is_quoted || self.value.contains(char::is_whitespace))
     }
 
     fn is_blank(&self) -> bool {
@@ -353,18 +357,19 @@ fn pasted(row: &MatcherRow) -> Option<&str> {
 /// Gives each pasted matcher a row of its own.
 fn read_pasted(form: &mut SilenceForm, mode: Mode) {
     for row in std::mem::take(&mut form.rows) {
-        match pasted(&row).map(|text| parse_matchers(text, mode)) {
-            Some(Ok(parsed)) if lacks_commas(pasted(&row).unwrap_or_default(), &parsed.value) => {
-                form.mistakes.push(("matchers", "Put commas between matchers".to_owned()));
-                form.rows.push(row);
-            }
-            Some(Ok(parsed)) => {
-                let rows = parsed.value.iter().map(row_of);
+        match pasted(&row).map(|text| typed::read(text, mode)) {
+            Some(Ok(TypedMatchers { matchers, hint: None })) => {
+                let rows = matchers.iter().map(row_of);
                 form.rows.extend(rows.map(|one| MatcherRow { is_added: row.is_added, ..one }));
             }
-            Some(Err(error)) => {
-                form.mistakes
-                    .push(("matchers", format!("Neither a label name nor a matcher: {error}")));
+            // A silence that mutes nothing is worse than one more step.
+            Some(Ok(TypedMatchers { hint: Some(hint), .. })) => {
+                form.mistakes.push(("matchers", hint));
+                form.rows.push(row);
+            }
+            Some(Err(why)) => {
+                let mistake = format!("Neither a label name nor a matcher: {why}");
+                form.mistakes.push(("matchers", mistake));
                 form.rows.push(row);
             }
             None => form.rows.push(row),

@@ -7,6 +7,7 @@ use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_service::mistake::nearest;
 
 use crate::message::{HOSTS, without_port};
+use crate::ui::parts::typed;
 
 const OFFERED_MAX: usize = 60;
 const OFFERED_MAX_BYTES: usize = 200;
@@ -84,10 +85,15 @@ impl<'a> Hint<'a> {
             ));
         }
 
+        if let Some(inner) = typed::inside_quotes(value).filter(|inner| !inner.is_empty()) {
+            return Some(format!("The value {value} includes its quotes. You may mean {inner}."));
+        }
+
         let name = nearest(matcher.name(), names.0.iter().map(String::as_str));
         let advice = match (&self.nearest, name) {
             (Some((_, label)), _) => format!(" Nearest: {label}"),
             (None, Some(name)) if name != matcher.name() => format!(" Nearest label: {name}"),
+            _ if value.contains(char::is_whitespace) => " The value includes its blank.".to_owned(),
             _ => String::new(),
         };
         Some(format!(
@@ -154,6 +160,7 @@ mod tests {
             ("pod", "realy-0", "Nearest: pod=relay-0"),
             ("pod", "盘", "No known alert has pod=盘."),
             ("pod", "relay.*", "needs the operator =~."),
+            ("pod", "'relay-0'", "You may mean relay-0."),
             ("instanse", "mx-04", "Nearest label: instance"),
             ("instance", "mx-04", "no hint"),
         ] {

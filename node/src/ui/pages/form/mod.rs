@@ -27,7 +27,7 @@ use crate::ui::parts::frame::{after_write, error, forbidden, not_found};
 use crate::ui::parts::shown::Version;
 use crate::ui::parts::submission::{Submission, is_part};
 use fields::{field_of, read};
-use save::{input, list_as_host, new_ids, store};
+use save::{input, misread_value, new_ids, store};
 use view::show;
 
 /// How often an edit is decided anew because another write has come in between.
@@ -96,7 +96,7 @@ pub(crate) async fn post(
         return redirect(&earlier.id, SilenceWritten::default());
     }
 
-    scoped.mistakes.extend(list_as_host(app, &form).map(|text| ("matchers", text)));
+    scoped.mistakes.extend(misread_value(app, &form).map(|text| ("matchers", text)));
     if current.as_ref().is_some_and(|one| is_part(one, now) && one.state(now) == State::Expired) {
         let text = "This silence has expired or been replaced. Open it again from Silences";
         scoped.mistakes.push(("matchers", text.to_owned()));

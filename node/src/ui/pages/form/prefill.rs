@@ -98,6 +98,7 @@ fn read_link(app: &App, request: &HttpRequest<'_>, form: &mut SilenceForm) {
     if !params.mistakes.is_empty() {
         form.mistakes.push(("matchers", params.mistake()));
     }
+    form.mistakes.extend(params.hints.into_iter().map(|hint| ("matchers", hint)));
 
     form.creator = query.last("creator").to_owned();
     form.comment = query.last("comment").to_owned();

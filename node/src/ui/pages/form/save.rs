@@ -14,6 +14,7 @@ use crate::engine::{AlertQuery, SilenceError, SilenceSet, derived_id};
 use crate::message::HOSTS;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope};
 use crate::ui::parts::submission::{self, ANNOTATION, Submission};
+use crate::ui::parts::typed;
 
 /// The IDs for the form's new silences, which a second submission of equal content gets again.
 pub(super) fn new_ids(form: &SilenceForm) -> impl Iterator<Item = Box<str>> + use<> {
@@ -26,19 +27,37 @@ pub(super) fn new_ids(form: &SilenceForm) -> impl Iterator<Item = Box<str>> + us
     (0..SILENCES_MAX).map(move |part| derived_id(&token, &format!("{part} {content}")))
 }
 
-/// The mistake of a typed host or pod with blanks that no alert has. A browser turns the line ends
-/// of a pasted list into blanks.
-pub(super) fn list_as_host(app: &App, form: &SilenceForm) -> Option<String> {
-    let is_list = |row: &&MatcherRow| {
-        let is_name = HOSTS.contains(&&*row.name) || row.name == "pod";
-        !row.is_exact && (row.value.contains('\n') || (is_name && row.value.contains(' ')))
-    };
-    let is_unknown = |row: &&MatcherRow| {
+/// The mistake of a typed value that no alert has, and that was probably not meant literally.
+pub(super) fn misread_value(app: &App, form: &SilenceForm) -> Option<String> {
+    let is_unknown = |row: &MatcherRow| {
         let matchers = Vec::from_iter(compile(row));
         app.engine.find_alerts(&AlertQuery { matchers, ..AlertQuery::default() }).is_empty()
     };
 
-    let MatcherRow { name, value, .. } = form.filled().filter(is_list).find(is_unknown)?;
+    form.filled()
+        .filter(|row| !row.is_exact)
+        .find_map(|row| quoted_value(row).or_else(|| list_as_host(row)).filter(|_| is_unknown(row)))
+}
+
+/// The field for a value takes no quotes. Whoever means them can paste a whole matcher.
+fn quoted_value(row: &MatcherRow) -> Option<String> {
+    let inner = typed::inside_quotes(&row.value).filter(|inner| !inner.is_empty())?;
+
+    Some(format!(
+        "The value {} would include its quotes, so write {inner} instead. To keep the quotes, \
+         paste {} into an empty row",
+        row.value,
+        raw(row)
+    ))
+}
+
+/// A browser turns the line ends of a pasted list of hosts or pods into blanks.
+fn list_as_host(MatcherRow { name, value, .. }: &MatcherRow) -> Option<String> {
+    let is_name = HOSTS.contains(&&**name) || name == "pod";
+    if !(value.contains('\n') || (is_name && value.contains(' '))) {
+        return None;
+    }
+
     let hosts = Vec::from_iter(value.split_whitespace()).join("|");
     Some(format!(
         "No alert has this {name} with blanks. For several values, choose =~ and write {hosts}. \
