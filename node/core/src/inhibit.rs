@@ -119,10 +119,10 @@ impl Inhibitor {
         self.find(labels, |bucket| self.sources.firing(bucket, now, coverage))
     }
 
-    /// Whether a source that fired at a past time, by its own start and end, inhibits these labels.
+    /// A source that fired at a past time, by its own start and end, and inhibits these labels.
     #[must_use]
-    pub fn was_inhibited(&self, labels: &dyn Lookup, at: Timestamp) -> bool {
-        self.find(labels, |bucket| self.sources.fired_at(bucket, at)).is_some()
+    pub fn past_source(&self, labels: &dyn Lookup, at: Timestamp) -> Option<Fingerprint> {
+        self.find(labels, |bucket| self.sources.fired_at(bucket, at)).map(|(_, source)| source)
     }
 
     /// Whether some rule has these labels as a target, with or without a source.

@@ -286,6 +286,10 @@ impl Row {
         self.discharged == self.episode
     }
 
+    fn was_notified_before(&self, moment: Moment) -> bool {
+        self.is_known() && self.opened.max(self.episode) < moment
+    }
+
     fn is_owed(&self) -> bool {
         self.owed > self.discharged
     }

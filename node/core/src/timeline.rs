@@ -162,6 +162,8 @@ pub struct Observation {
     pub mute: Option<MutedBy>,
     /// Since when.
     pub muted_at: Timestamp,
+    /// Until when the timeline's last mute has lasted or will last, if the caller knows that.
+    pub former_mute_until: Option<Timestamp>,
 }
 
 impl Timeline {
@@ -319,24 +321,23 @@ impl Timeline {
         *self != before
     }
 
+    /// Adds the changes since the last look, in the order in which they happened. The order matters: a
+    /// mute that has not ended before an episode's start is shown as applying to that episode.
     fn note_changes(&mut self, observation: &Observation) {
-        if self.has_missed_episode(observation) {
-            self.push(observation.fired_at, EventKind::Fired);
-        }
+        let is_new_episode = self.has_missed_episode(observation)
+            || (self.has_ended() && observation.ended_at.is_none());
+        let new_start = is_new_episode.then(|| observation.fired_at.min(observation.at));
+        let end = observation.ended_at.filter(|_| is_new_episode || !self.has_ended());
 
-        let state = match observation.ended_at {
-            Some(at) if !self.has_ended() => {
-                Some((at.min(observation.at), EventKind::Ended(observation.end_cause)))
-            }
-            None if self.has_ended() => {
-                Some((observation.fired_at.min(observation.at), EventKind::Fired))
-            }
-            _ => None,
-        };
+        let mut found = self.mute_events(observation, new_start);
+        found.extend(new_start.map(|at| Event { at, kind: EventKind::Fired }));
+        found.extend(end.map(|at| Event {
+            at: at.min(observation.at),
+            kind: EventKind::Ended(observation.end_cause),
+        }));
 
-        let mut found: Vec<_> = self.mute_event(observation).into_iter().chain(state).collect();
-        found.sort_by_key(|(at, _)| *at);
-        for (at, kind) in found {
+        found.sort_by_key(|event| event.at);
+        for Event { at, kind } in found {
             self.push(at, kind);
         }
     }
@@ -370,25 +371,47 @@ impl Timeline {
             && !self.has_confirmation(message, at)
     }
 
-    /// What has become of its mute. One that goes on with another end is changed in place.
-    fn mute_event(&mut self, observation: &Observation) -> Option<(Timestamp, EventKind)> {
-        match (self.muted_by_mut(), &observation.mute) {
-            (None, None) => None,
-            (Some(MutedBy::Silence { until, .. }), None) => Some((
-                (*until).min(observation.at),
-                EventKind::Unmuted { by: observation.withdrawn_by.clone() },
-            )),
-            (Some(_), None) => Some((observation.at, EventKind::Unmuted { by: Box::default() })),
-            (Some(known), Some(mute)) if known.goes_on_as(mute) => {
-                if known.sign() != mute.sign() {
-                    *known = mute.clone().shortened();
-                }
-                None
+    /// The end of the timeline's last mute and the beginning of the next, as far as a look has found
+    /// them. A mute that goes on with another end is changed in place. `new_start` is the start of an
+    /// episode that the timeline does not have yet.
+    fn mute_events(
+        &mut self,
+        observation: &Observation,
+        new_start: Option<Timestamp>,
+    ) -> Vec<Event> {
+        let next = observation.mute.clone().map(|mute| Event {
+            at: observation.muted_at.min(observation.at),
+            kind: EventKind::Muted(mute.shortened()),
+        });
+        let Some(former) = self.muted_by_mut() else { return Vec::from_iter(next) };
+
+        // No flush looks at a resolved alert, so the mute may have ended long before this look. If
+        // the caller does not know when, we assume that the mute has not reached a new episode.
+        let mut ended_at = observation.former_mute_until.or(new_start).unwrap_or(observation.at);
+
+        // A silence is the same mute for as long as it has the same ID. All inhibitions look alike,
+        // and so do all time intervals, so the next one may be another one.
+        let mut is_interrupted = false;
+        match former {
+            MutedBy::Silence { until, .. } => ended_at = ended_at.min(*until),
+            _ => is_interrupted = new_start.is_some_and(|start| ended_at <= start),
+        }
+
+        if let Some(mute) = &observation.mute
+            && former.goes_on_as(mute)
+            && !is_interrupted
+        {
+            if former.sign() != mute.sign() {
+                *former = mute.clone().shortened();
             }
-            (_, Some(mute)) => Some((
-                observation.muted_at.min(observation.at),
-                EventKind::Muted(mute.clone().shortened()),
-            )),
+            return Vec::new();
+        }
+
+        let by = if next.is_none() { observation.withdrawn_by.clone() } else { Box::default() };
+        let unmuted = Event { at: ended_at.min(observation.at), kind: EventKind::Unmuted { by } };
+        match next {
+            Some(next) if next.at <= unmuted.at => vec![next],
+            next => [unmuted].into_iter().chain(next).collect(),
         }
     }
 
@@ -592,7 +615,8 @@ impl MutedBy {
     }
 
     /// A silence that got another end is still the same mute; an alert with a new owner is not.
-    fn goes_on_as(&self, other: &Self) -> bool {
+    #[must_use]
+    pub fn goes_on_as(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Silence { id, by, .. }, Self::Silence { id: new_id, by: new_by, .. }) => {
                 id == new_id && (!self.is_acknowledgement() || *by == shortened(new_by.clone()))
@@ -601,7 +625,9 @@ impl MutedBy {
         }
     }
 
-    fn shortened(self) -> Self {
+    /// The mute as a timeline keeps it.
+    #[must_use]
+    pub fn shortened(self) -> Self {
         match self {
             Self::Silence { id, by, until, comment, is_acknowledgement } => {
                 let (by, comment) = (shortened(by), shortened(comment));

@@ -136,10 +136,16 @@ impl Ledger {
         // Every node computes the same episode, so the alert is owed only once.
         let ended = Moment::at(at);
         self.update(hash, moment, |row| {
-            if row.is_known() && row.opened.max(row.episode) < ended {
+            if row.was_notified_before(ended) {
                 row.end_episode(ended);
             }
         });
+    }
+
+    /// Whether the next flush notifies the alert again, if its acknowledgement has ended `at`.
+    #[must_use]
+    pub fn is_stale(&self, hash: AlertHash, at: Timestamp) -> bool {
+        self.rows.get(&hash).is_some_and(|row| row.was_notified_before(Moment::at(at)))
     }
 
     /// Records what a flush finds.

@@ -91,8 +91,7 @@ impl<'a> Mutes<'a> {
 
     /// When the alert's last acknowledgement was withdrawn or expired.
     pub(super) fn unacknowledged_at(&self, alert: &AlertRef<'_>) -> Option<Timestamp> {
-        let all = self.flush.shared.tables.silences.acknowledgements(alert.fingerprint());
-        all.iter().filter_map(|silence| silence.ended_at(self.now)).max()
+        self.flush.shared.unacknowledged_at(alert.fingerprint(), self.now)
     }
 
     /// Whether the alert is from before a migration, and its inhibiting alert may yet be resent.

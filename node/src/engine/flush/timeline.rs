@@ -5,12 +5,14 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
+use tocsin_core::alert::Times;
 use tocsin_core::attempts::cut;
+use tocsin_core::firing_period;
 use tocsin_core::group::GroupLabels;
 use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::message_id::group_sum;
-use tocsin_core::mute::Suppression;
+use tocsin_core::mute::{Suppression, out_of_hours};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tocsin_core::timeline::{
@@ -199,10 +201,15 @@ impl Shared {
             }
 
             let inhibitor = member.muted_by.as_ref().and_then(|by| self.inhibitor(by));
+            let former_mute_until = self.former_mute_until(group, member.alert, &timeline);
             // An alert without a record has been over for long.
             self.tables.alerts.with(member.alert, |alert| {
                 let times = alert.times();
                 let muted_by = member.muted_by.as_ref();
+                // A person's change happens now. A flush may find a silence that began earlier.
+                let muted_at = muted_by.filter(|_| group.actor.is_none());
+                let muted_at = muted_at.and_then(|by| by.since(&timeline));
+
                 let observation = Observation {
                     at: group.at,
                     fired_at: times.starts_at,
@@ -210,7 +217,8 @@ impl Shared {
                     end_cause: EndCause::of(&times),
                     withdrawn_by: cut(group.actor.unwrap_or_default(), 100).into(),
                     mute: muted_by.map(|by| by.stored(inhibitor, &alert)),
-                    muted_at: muted_by.and_then(|by| by.since(&timeline)).unwrap_or(group.at),
+                    muted_at: muted_at.unwrap_or(group.at),
+                    former_mute_until,
                 };
                 let confirmations = group.ledgers.iter().filter_map(|(message, ledger)| {
                     Some((message, ledger.notified_at(member.hash, times.episode_start())?))
@@ -231,6 +239,62 @@ impl Shared {
                 }
             });
         }
+    }
+
+    /// See [`Observation::former_mute_until`].
+    ///
+    /// A silence knows its end. An inhibition or a time interval does not, so we only ask whether
+    /// it still applied when a new episode began. If so, it counts as lasting until this look.
+    fn former_mute_until(
+        &self,
+        group: &ObservedGroup<'_>,
+        alert: Fingerprint,
+        timeline: &Timeline,
+    ) -> Option<Timestamp> {
+        let former = timeline.muted_by()?;
+        let times = self.tables.alerts.with(alert, |alert| alert.times())?;
+
+        let has_reached_new_episode = match former {
+            MutedBy::Silence { id, .. } => return self.end_of_silence(id, former, &times),
+            _ if !timeline.has_ended() => false,
+            MutedBy::Inhibition(_) => {
+                self.inhibition_at(alert, times.starts_at).is_some_and(|mute| mute == *former)
+            }
+            MutedBy::During(_) | MutedBy::Outside(_) => {
+                let intervals = &self.active.load().config.intervals;
+                out_of_hours(group.route, intervals, times.starts_at).is_some()
+            }
+        };
+        has_reached_new_episode.then_some(group.at)
+    }
+
+    /// When the silence `id`, which the timeline has as `recorded`, stops muting the alert.
+    fn end_of_silence(&self, id: &str, recorded: &MutedBy, alert: &Times) -> Option<Timestamp> {
+        let silence = self.tables.silences.get(id, Timestamp::MIN)?;
+
+        let is_taken_over = !recorded.goes_on_as(&MutedBy::from(&*silence));
+        let end = if is_taken_over { silence.updated_at } else { silence.ends_at };
+
+        // The first post of a new firing period expires an acknowledgement that is still stored as
+        // active. That is after the new start, but the acknowledgement has never applied since.
+        let is_of_former_period =
+            silence.is_acknowledgement() && silence.starts_at < firing_period::began_at(alert);
+        Some(if is_of_former_period { end.min(alert.starts_at) } else { end })
+    }
+
+    /// What inhibited the alert at a past time, as a timeline would keep it.
+    fn inhibition_at(&self, alert: Fingerprint, at: Timestamp) -> Option<MutedBy> {
+        let alerts = &self.tables.alerts;
+
+        // A source that has resolved and returned since then may not have fired at that time.
+        let source = alerts.with(alert, |target| target.past_inhibitor(at))??;
+        if alerts.with(source, |source| source.times().starts_at)? > at {
+            return None;
+        }
+
+        let mute = Mute::Inhibition(source);
+        let inhibitor = self.inhibitor(&mute);
+        alerts.with(alert, |target| mute.stored(inhibitor, &target).shortened())
     }
 
     fn inhibitor(&self, by: &Mute) -> Option<Labels> {

@@ -186,6 +186,23 @@ impl Handle {
         DeliveryReader::new(&self.shared).of_group(group, None)
     }
 
+    /// Moves failing groups to the front, and otherwise keeps the order. The search ends once it has
+    /// found `max` failing groups, which are enough for the wanted page and the pages before it.
+    pub(crate) fn failing_first(&self, groups: Vec<GroupView>, max: usize) -> Vec<GroupView> {
+        let mut reader = DeliveryReader::new(&self.shared);
+        let (mut failing, mut others) = (Vec::new(), Vec::new());
+
+        for group in groups {
+            if failing.len() < max && reader.is_failing(&group) {
+                failing.push(group);
+            } else {
+                others.push(group);
+            }
+        }
+        failing.extend(others);
+        failing
+    }
+
     /// Notifications of these alerts that are still to come.
     #[must_use]
     pub fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {

@@ -38,7 +38,10 @@ impl Shared {
             return stored;
         };
 
-        let other_mute = stored.timeline.muted_by().filter(|mute| !mute.is_acknowledgement());
+        // Only a flush can tell whether another mute has lasted into a new episode.
+        let is_new_episode = stored.timeline.has_ended() && !times.is_past_end(now);
+        let other_mute =
+            stored.timeline.muted_by().filter(|mute| !mute.is_acknowledgement() && !is_new_episode);
         let observation = Observation {
             at: now,
             fired_at: times.starts_at,

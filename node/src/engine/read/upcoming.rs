@@ -8,7 +8,8 @@ use tocsin_core::label::Fingerprint;
 use super::deliveries::state::Delivery;
 use crate::engine::state::Shared;
 
-/// A receiver that will be notified of an alert for the first time in an episode.
+/// A receiver that will be notified of an alert for the first time in an episode, or again because
+/// an acknowledgement has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpcomingNotification {
     /// The alert.

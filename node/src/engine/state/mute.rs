@@ -78,6 +78,16 @@ impl ClosedHours {
 }
 
 impl Shared {
+    /// When the alert's last acknowledgement was withdrawn or expired.
+    pub(in crate::engine) fn unacknowledged_at(
+        &self,
+        alert: Fingerprint,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let all = self.tables.silences.acknowledgements(alert);
+        all.iter().filter_map(|silence| silence.ended_at(now)).max()
+    }
+
     /// The silences of an alert, without acknowledgements whose firing period is over.
     pub(in crate::engine) fn silences_of(
         &self,

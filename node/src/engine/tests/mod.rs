@@ -21,6 +21,7 @@ mod large;
 mod limits;
 mod missed_outages;
 mod outages;
+mod owners;
 mod pagers;
 mod pipeline;
 mod random;

@@ -68,6 +68,7 @@ async fn a_timeline_tells_of_notifications_mutes_and_ends() {
             "10:00:30 notified hook by webhook",
             "10:00:30 notified hook by webhook 2",
             "10:01:00 silenced until 11:01 UTC",
+            "10:07:00 no longer silenced",
             r#"10:10:30 inhibited by Up severity="critical""#,
             "10:15:30 no longer inhibited",
             "10:17:00 ended",

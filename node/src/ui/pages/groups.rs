@@ -49,7 +49,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         }
         holds
     });
+
     let first = params.page * GROUPS_MAX;
+    let found = app.engine.failing_first(found, first + GROUPS_MAX);
     let shown = found.iter().skip(first).take(GROUPS_MAX);
     let shown =
         shown.map(|one| group_state(app, one, &app.engine.group_deliveries(one.id), request.now));
@@ -84,7 +86,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     )
 }
 
-/// Sorts the groups of a page: failing ones first.
+/// Sorts the groups of one page by their states: failing, queued, waiting, and so on.
 fn worst_first(mut groups: Vec<GroupState>) -> Vec<GroupState> {
     groups.sort_by_key(|state| state.marks.first().map(|mark| mark.rank));
     groups

@@ -130,11 +130,6 @@ pub(crate) fn of_integrations(engine: &Handle, group: &[Delivery]) -> Vec<Mark> 
         .collect()
 }
 
-/// Whether the alert is on the page, or is still owed although it has resolved.
-fn is_current(delivery: &&Delivery) -> bool {
-    delivery.fires || delivery.due_since.is_some() || matches!(delivery.state, DeliveryState::Held)
-}
-
 fn mark(
     engine: &Handle,
     name: String,
@@ -142,6 +137,7 @@ fn mark(
     group: &[Delivery],
     weights: &Weights,
 ) -> Option<Mark> {
+    let is_current = |one: &&Delivery| one.is_current();
     let order = |one: &&Delivery| (one.state.rank(), one.notified_at.is_some());
     let worst = part.iter().filter(is_current).min_by_key(order)?;
     let is_muted =

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_core::group::{GroupId, GroupLabels};
 use tocsin_core::label::{AlertHash, Fingerprint};
+use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::notification::Status;
 use tocsin_core::route::RouteRef;
@@ -36,8 +37,17 @@ pub(super) struct Member {
     /// When the alert last began to fire.
     pub(super) since: Timestamp,
     pub(super) mute: Option<Mute>,
+    /// When the last acknowledgement ended; only for a firing alert that nothing mutes.
+    pub(super) unacknowledged_at: Option<Timestamp>,
     /// The flush that will find the alert active; only for an alert that is news.
     pub(super) due_at: Option<Timestamp>,
+}
+
+impl Member {
+    /// Whether the receiver has had the alert, and the next flush notifies it again all the same.
+    pub(super) fn is_notified_again(&self, ledger: &Ledger) -> bool {
+        self.unacknowledged_at.is_some_and(|at| ledger.is_stale(self.hash, at))
+    }
 }
 
 impl GroupFacts {
@@ -80,7 +90,7 @@ impl DeliveryReader<'_> {
         group: &GroupFacts,
         alerts: &[Fingerprint],
         hours: Option<&Arc<ClosedHours>>,
-        is_news: impl Fn(AlertHash) -> bool,
+        is_news: impl Fn(&Member) -> bool,
     ) -> Vec<Member> {
         let flush = group.due.unwrap_or(self.now).max(self.now);
         let escalation = Escalation::of(self.shared, &self.active, &group.route, flush);
@@ -99,19 +109,22 @@ impl DeliveryReader<'_> {
                 Some(Mute::Silence(silence)) => silence.ends_at > flush,
                 Some(Mute::Hours(_)) | None => false,
             };
-            let due_at = (status == Status::Firing && !stays_muted && is_news(hash))
-                .then(|| first_flush(group, &alert, escalation.as_ref(), flush))
-                .filter(|at| !self.is_muted_at(group, &alert, *at));
+            let is_active = status == Status::Firing && mute.is_none();
+            let unacknowledged_at = || self.shared.unacknowledged_at(alert.fingerprint(), self.now);
 
-            let alert = alert.fingerprint();
-            members.push(Member {
-                alert,
+            let mut member = Member {
+                alert: alert.fingerprint(),
                 hash,
                 status,
                 since: times.episode_start(),
                 mute,
-                due_at,
-            });
+                unacknowledged_at: is_active.then(unacknowledged_at).flatten(),
+                due_at: None,
+            };
+            member.due_at = (status == Status::Firing && !stays_muted && is_news(&member))
+                .then(|| first_flush(group, &alert, escalation.as_ref(), flush))
+                .filter(|at| !self.is_muted_at(group, &alert, *at));
+            members.push(member);
         });
         members
     }

@@ -22,6 +22,7 @@ use tocsin_core::notification::Status;
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::route::{RouteIndex, RouteRef};
 
+use super::query::GroupView;
 use crate::engine::active::ActiveConfig;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
@@ -112,10 +113,12 @@ impl<'a> DeliveryReader<'a> {
         let views = Vec::from_iter(integrations.iter().map(read));
         let known = Vec::from_iter(views.iter().map(|view| view.ledger.known().collect()));
 
-        let is_news = |hash: AlertHash| {
-            let lacks = |known: &HashSet<_>| !known.contains(&hash);
-            let mut all = integrations.iter().zip(&known);
-            integrations.is_empty() || all.any(|(one, known)| !one.is_fallback() && lacks(known))
+        let is_news = |member: &Member| {
+            let lacks = |(view, known): (&LedgerView, &HashSet<_>)| {
+                !known.contains(&member.hash) || member.is_notified_again(&view.ledger)
+            };
+            let mut all = integrations.iter().zip(views.iter().zip(&known));
+            integrations.is_empty() || all.any(|(one, state)| !one.is_fallback() && lacks(state))
         };
         let members = self.members(&group, &alerts, hours.as_ref(), is_news);
 
@@ -132,6 +135,31 @@ impl<'a> DeliveryReader<'a> {
             deliveries.extend(members.iter().filter_map(|member| standing.delivery(member)));
         }
         deliveries
+    }
+
+    /// Whether the group has a failing or lost delivery. Its deliveries are built only if a ledger
+    /// leaves that possible, so a storm of healthy groups costs little.
+    pub(in crate::engine) fn is_failing(&mut self, group: &GroupView) -> bool {
+        let tables = &self.shared.tables;
+        let may_fail = |integration: &ActiveIntegration| {
+            let LedgerView { ledger, key, .. } =
+                LedgerView::read(tables, &self.active, &group.key, integration);
+            let is_waiting =
+                ledger.attempt.is_some() || ledger.needed().any(|one| ledger.owes(one));
+            let has_failure = || {
+                let latest = tables.attempts.latest_of(&integration.addressee);
+                tables.attempts.failing(&key).or_else(|| latest?.into_failure()).is_some()
+            };
+
+            (is_waiting && has_failure()) || ledger.sent.as_ref().is_some_and(|sent| sent.is_lost)
+        };
+        let has_failed = |delivery: &Delivery| {
+            delivery.is_current()
+                && matches!(delivery.state, DeliveryState::Failing(_) | DeliveryState::Lost)
+        };
+
+        self.active.integrations(&group.route.receiver).iter().any(may_fail)
+            && self.of_group(group.id, None).iter().any(has_failed)
     }
 
     fn closed_hours(&mut self, route: &RouteRef) -> Option<Arc<ClosedHours>> {
@@ -222,7 +250,8 @@ impl Standing {
         }
 
         // No flush makes an alert owed to a fallback.
-        let awaits_flush = !is_fallback && due_since.is_none() && !is_known;
+        let is_news = !is_known || member.is_notified_again(ledger);
+        let awaits_flush = !is_fallback && due_since.is_none() && is_news;
         let state = match self.state(member, due_since, awaits_flush) {
             DeliveryState::Delivered if is_lost => DeliveryState::Lost,
             DeliveryState::Delivered if notified_at.is_none() => DeliveryState::Resolved(None),

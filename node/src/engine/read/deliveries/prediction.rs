@@ -53,6 +53,7 @@ impl DeliveryReader<'_> {
             status: Status::Firing,
             since: self.now,
             mute,
+            unacknowledged_at: None,
             due_at: Some(self.first_due(route, labels)).filter(is_unmuted),
         };
 

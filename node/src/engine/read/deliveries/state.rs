@@ -26,6 +26,13 @@ pub(crate) struct Delivery {
     pub(crate) fires: bool,
 }
 
+impl Delivery {
+    /// Whether the alert is on the pages, or is still owed although it has resolved.
+    pub(crate) fn is_current(&self) -> bool {
+        self.fires || self.due_since.is_some() || matches!(self.state, DeliveryState::Held)
+    }
+}
+
 /// An integration of a group's receiver, or of that receiver's fallback.
 #[derive(Default)]
 pub(crate) struct Target {

@@ -149,7 +149,8 @@ impl Shared {
                         return false;
                     }
                     self.flushes_of(active, route, &alert, span, pace).any(|tick| {
-                        !self.was_muted(active, route, &alert, tick) && !alert.was_inhibited(tick)
+                        !self.was_muted(active, route, &alert, tick)
+                            && alert.past_inhibitor(tick).is_none()
                     })
                 };
                 self.tables.alerts.with(*alert, is_notified) == Some(true)

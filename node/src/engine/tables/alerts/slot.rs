@@ -259,9 +259,9 @@ impl<'a> AlertRef<'a> {
         Some((inhibitor.rules().get(rule)?, source))
     }
 
-    /// Whether an alert that fired at that past time inhibits it.
-    pub(in crate::engine) fn was_inhibited(&self, at: Timestamp) -> bool {
-        self.table.inhibitor.was_inhibited(self, at)
+    /// An alert that fired at that past time and inhibits this alert.
+    pub(in crate::engine) fn past_inhibitor(&self, at: Timestamp) -> Option<Fingerprint> {
+        self.table.inhibitor.past_source(self, at)
     }
 
     pub(in crate::engine) fn is_inhibition_target(&self) -> bool {
