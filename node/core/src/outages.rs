@@ -114,6 +114,8 @@ pub struct Outage {
     pub mutes: BTreeSet<&'static str>,
     /// Some of its events are no longer known.
     pub is_incomplete: bool,
+    /// The history lacks earlier outages of the listed period, usually of one of these alerts.
+    pub follows_gap: bool,
     /// When its latest alert fired.
     last_start: Timestamp,
     /// Its alerts were silenced before anybody was notified of them.
@@ -139,6 +141,7 @@ impl Outage {
             owners: Vec::new(),
             mutes: BTreeSet::new(),
             is_incomplete: false,
+            follows_gap: false,
             last_start: starts_at,
             is_silenced: false,
         }
@@ -153,6 +156,12 @@ impl Outage {
     #[must_use]
     pub fn is_notified(&self) -> bool {
         self.notified().next().is_some()
+    }
+
+    /// Whether an integration got its first message only after the end.
+    #[must_use]
+    pub fn is_notified_late(&self) -> bool {
+        self.messages.iter().any(|(message, at)| message.notified().is_some() && *at > self.until())
     }
 
     fn until(&self) -> Timestamp {
@@ -199,6 +208,7 @@ impl Outage {
         }
         self.has_other_names |= other.has_other_names || self.lead.2 != other.lead.2;
         self.is_incomplete |= other.is_incomplete;
+        self.follows_gap |= other.follows_gap;
         if other.lead < self.lead {
             self.lead = other.lead;
         }
@@ -243,6 +253,7 @@ impl Outages {
         for outage in &mut all {
             outage.alerts.sort_unstable();
             outage.alerts.dedup();
+            outage.follows_gap &= period.from < outage.starts_at;
         }
         all.sort_unstable_by_key(|one| (std::cmp::Reverse(one.starts_at), one.group, one.lead.1));
         all
@@ -287,6 +298,7 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
     // Without a message, what a gap leaves of the first episodes says nothing about any of them.
     if all.len() > 1 && all[0].is_incomplete && all[0].messages.is_empty() {
         all.remove(0);
+        all[0].follows_gap = true;
     }
 
     // After a gap, the first end may be that of a later episode.

@@ -28,7 +28,7 @@ const OUTAGES_DEFAULT: usize = 100;
 const CELL_MAX_BYTES: usize = 32_000;
 
 const COLUMNS: &str = "start,end,end_cause,severity,name,summary,receiver,group,alert_count,\
-    alerts,notified,acknowledged,muted,incomplete\r\n";
+    alerts,notified,acknowledged,muted,incomplete,reason\r\n";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -105,6 +105,12 @@ pub(crate) async fn export(
         let head =
             json!({"from": period.from, "to": period.to, "total": outages.len(), "gaps": gaps});
 
+        // A CSV file has no other place to say that the history is full, or shorter than the period.
+        let is_marked = outages.iter().any(|outage| outage.is_incomplete || outage.follows_gap);
+        if let Some(oldest) = outages.last_mut().filter(|_| !is_marked && !gaps.is_empty()) {
+            oldest.follows_gap = true;
+        }
+
         outages.drain(..offset.min(outages.len()));
         outages.truncate(limit);
         outages.shrink_to_fit();
@@ -180,7 +186,8 @@ fn csv_row((view, alerts): (OutageView, impl Iterator<Item = AlertTimeline>)) ->
         view.notification_lines(rfc3339_seconds).join("\n"),
         view.acknowledgement_lines(rfc3339_seconds).join("\n"),
         view.mutes.join(", "),
-        view.incomplete.to_string(),
+        (view.incomplete || view.follows_gap).to_string(),
+        view.why_nobody().unwrap_or_default(),
     ];
 
     (cells.map(|text| cell(&text)).join(",") + "\r\n").into_bytes()

@@ -55,6 +55,12 @@ pub struct OutageView {
     pub mutes: Vec<String>,
     /// Some of its events are no longer known.
     pub incomplete: bool,
+    /// See [`Outage::follows_gap`]. JSON has `gaps` instead.
+    #[serde(skip)]
+    pub follows_gap: bool,
+    /// The receiver's integrations that have failed and got no message, while others have got one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<String>,
     /// Its last alert has arrived only as a resolution.
     #[serde(default)]
     pub arrived_after_end: bool,
@@ -100,18 +106,53 @@ impl OutageView {
             (false, false) => format!("{own}; {fallback}"),
             (true, false) => format!("only {fallback}"),
             (true, true) if self.incomplete => format!("no longer known ({receiver})"),
-            (true, true) if !self.reason.is_empty() => {
-                format!("nobody ({receiver}): {}", self.reason)
-            }
-            (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
-            (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
+            (true, true) => match self.reason_or_mutes() {
+                Some(why) => format!("nobody ({receiver}): {why}"),
+                None => format!("nobody ({receiver})"),
+            },
         };
 
         for one in self.notifications.iter().filter(|one| one.outcome != Outcome::Delivered) {
             text += &format!("; {}{}", one.integration, one.outcome.remark());
         }
 
-        if self.arrived_after_end { format!("{text}; {}", timeline::MISSED) } else { text }
+        if !self.failed.is_empty() {
+            text += &format!("; {} failed", self.failed.join(", "));
+        }
+
+        let late = Vec::from_iter(self.late_messages().map(|one| one.integration.as_str()));
+        if self.arrived_after_end {
+            text += &format!("; {}", timeline::MISSED);
+        } else if !late.is_empty() {
+            text += &format!("; {} only after the end", late.join(", "));
+        }
+        text
+    }
+
+    fn late_messages(&self) -> impl Iterator<Item = &FirstMessage> {
+        self.notifications.iter().filter(|one| {
+            one.outcome == Outcome::Delivered && self.ends_at.is_some_and(|end| one.at > end)
+        })
+    }
+
+    fn reason_or_mutes(&self) -> Option<String> {
+        [self.reason.clone(), self.mutes.join(", ")].into_iter().find(|why| !why.is_empty())
+    }
+
+    /// Why nobody was notified; `None` if somebody was.
+    #[must_use]
+    pub fn why_nobody(&self) -> Option<String> {
+        if !self.notified.is_empty() || !self.fallback_notified.is_empty() {
+            return None;
+        }
+
+        let why = match self.notifications.first() {
+            _ if self.incomplete => "no longer known".to_owned(),
+            Some(message) if message.outcome == Outcome::DryRun => "dry run".to_owned(),
+            Some(_) => "lost in a redirect".to_owned(),
+            None => self.reason_or_mutes().unwrap_or_else(|| timeline::MISSED.to_owned()),
+        };
+        Some(why)
     }
 
     /// Such as `backup (fallback of pager)`.
@@ -162,7 +203,8 @@ impl Shared {
         let stored = self.tables.timelines.get(&timeline_key(alert, outage.group))?;
         let AlertTimeline { labels, group_labels, receiver, timeline, group_key } = stored;
         let is_explained = !outage.messages.is_empty() || outage.is_incomplete;
-        let reason = (!is_explained).then(|| self.why_nobody(outage, &group_key, &receiver));
+        let reason =
+            (!is_explained).then(|| self.reason_without_message(outage, &group_key, &receiver));
 
         let notified = |is_fallback: bool| {
             let all = outage.notified().filter(|one| one.fallback.is_some() == is_fallback);
@@ -186,6 +228,8 @@ impl Shared {
 
         let name =
             if outage.lead.2.is_empty() { alert.to_string() } else { outage.lead.2.to_string() };
+
+        let failed = self.failed_integrations(outage, &group_key, &receiver);
 
         Some(OutageView {
             receiver: receiver.into(),
@@ -211,13 +255,42 @@ impl Shared {
             acknowledgements,
             mutes: outage.mutes.iter().map(ToString::to_string).collect(),
             incomplete: outage.is_incomplete,
+            follows_gap: outage.follows_gap,
+            failed,
             arrived_after_end: outage.end.is_some_and(|(_, cause)| cause == EndCause::Missed),
             reason: reason.flatten().unwrap_or_default(),
         })
     }
 
+    /// See [`OutageView::failed`]. The attempts are kept for a shorter time than the outage.
+    fn failed_integrations(&self, outage: &Outage, group_key: &str, receiver: &str) -> Vec<String> {
+        if outage.messages.is_empty() || outage.is_incomplete {
+            return Vec::new();
+        }
+
+        let until = outage.end.map_or_else(|| self.clock.now(), |(at, _)| at);
+        let has_message = |name: &str| {
+            let mut recipients = outage.messages.iter().map(|(message, _)| &message.recipient);
+            recipients.any(|one| one.fallback.is_none() && *one.integration == *name)
+        };
+
+        let active = self.active.load_full();
+        let failed = active.own_integrations(receiver).iter().filter_map(|integration| {
+            let name = integration.recipient().integration;
+            let key = (!has_message(&name)).then(|| integration.entry_key(group_key))?;
+
+            failure(&self.tables.attempts.get(&key)?, outage.starts_at, until).map(|_| name.into())
+        });
+        failed.collect()
+    }
+
     /// Why an outage has no message; `None` if a mute or its late arrival says why.
-    fn why_nobody(&self, outage: &Outage, group_key: &str, receiver: &str) -> Option<String> {
+    fn reason_without_message(
+        &self,
+        outage: &Outage,
+        group_key: &str,
+        receiver: &str,
+    ) -> Option<String> {
         let active = self.active.load_full();
         let now = self.clock.now();
         let until = outage.end.map_or(now, |(at, _)| at);

@@ -15,6 +15,7 @@ mod file_silences;
 mod floor;
 mod growth;
 mod heartbeats;
+mod history;
 mod incidents;
 mod kafka;
 mod large;

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::time;
+use tocsin_core::timeline::EndCause;
 
 use super::chart::{Chart, Draft, DraftBar, LANES_MAX, UNKNOWN};
 use super::labels::{Chip, chips, severity_class};
@@ -170,7 +171,7 @@ fn row(
     Some(OutageRow {
         notified: match stories {
             [story] => notified(engine, story, found),
-            _ => notified_in_run(stories, found),
+            _ => notified_in_run(stories, found) + &faults_in_run(engine, stories, found),
         },
         count: run.len(),
         starts: When::recent(view.starts_at, now),
@@ -191,7 +192,7 @@ fn notified(engine: &Handle, story: &Story<'_>, found: &FoundOutages) -> String 
         let is_escalation = found.escalation_groups.contains(&one.group);
         let receiver = found.receivers.get(&one.group);
         let messages = Vec::from_iter(one.messages.iter().map(|(message, _)| message));
-        ((is_escalation, !one.is_notified(), receiver, messages), one)
+        ((is_escalation, !one.is_notified(), receiver, messages, one.is_notified_late()), one)
     }));
 
     let texts = results.into_iter().filter_map(|((is_escalation, ..), outage)| {
@@ -225,6 +226,32 @@ fn notified_in_run(run: &[&Story<'_>], found: &FoundOutages) -> String {
     }
     if unknown > 0 {
         text += &format!("; {unknown} no longer known");
+    }
+    text
+}
+
+/// Such as `; email failed; 2 only after the end`. Empty if every message has arrived in time.
+fn faults_in_run(engine: &Handle, run: &[&Story<'_>], found: &FoundOutages) -> String {
+    // Describing an outage is slow, so one stands for all with the same receiver and messages.
+    let outages = run.iter().flat_map(|story| story.outages());
+    let samples = BTreeMap::from_iter(outages.map(|one| {
+        let messages = Vec::from_iter(one.messages.iter().map(|(message, _)| message));
+        ((found.receivers.get(&one.group), messages), one)
+    }));
+    let views = samples.into_values().filter_map(|outage| engine.describe_outage(outage));
+    let failed = Vec::from_iter(BTreeSet::from_iter(views.flat_map(|view| view.failed)));
+
+    let is_late = |outage: &Outage| {
+        outage.is_notified_late() && outage.end.is_some_and(|(_, cause)| cause != EndCause::Missed)
+    };
+    let late = run.iter().filter(|story| story.outages().any(is_late)).count();
+
+    let mut text = String::new();
+    if !failed.is_empty() {
+        text += &format!("; {} failed", failed.join(", "));
+    }
+    if late > 0 {
+        text += &format!("; {late} only after the end");
     }
     text
 }
