@@ -15,6 +15,7 @@ mod client;
 mod metrics;
 mod naming;
 mod node;
+mod pages;
 mod silence_form;
 mod surface;
 mod threats;

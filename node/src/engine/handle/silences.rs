@@ -75,10 +75,18 @@ impl Handle {
     pub(crate) async fn extend_silences_as(
         &self,
         actor: &Actor,
-        ids: &[&str],
+        silences: &[Arc<Silence>],
         by: Duration,
     ) -> Result<Option<SilenceWritten>, SilenceError> {
-        silence_edits::extend(&self.shared, actor, ids, by).await
+        silence_edits::extend(&self.shared, actor, silences, by).await
+    }
+
+    /// The rule of the flags `--silences.*` that would refuse a new silence. Nothing is stored.
+    pub(crate) fn broken_silence_rule(&self, input: SilenceInput) -> Option<SilenceError> {
+        let (now, names) = (self.now(), self.matcher_mode().names());
+        let mut edit = tocsin_core::silence::edit(input, None, now, names, Box::default).ok()?;
+
+        silence_edits::apply_rules(&self.shared, &mut edit, None, now).err().map(Into::into)
     }
 
     fn stored_silence(&self, id: &str) -> Option<Arc<Silence>> {

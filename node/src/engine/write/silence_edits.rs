@@ -1,6 +1,7 @@
 //! Changes of silences: decided by the rules of the core under the lock of the state, answered once every live node has
 //! them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -170,7 +171,7 @@ pub(in crate::engine) async fn replace(
 pub(in crate::engine) async fn extend(
     shared: &Shared,
     actor: &Actor,
-    ids: &[&str],
+    silences: &[Arc<Silence>],
     by: Duration,
 ) -> Result<Option<SilenceWritten>, SilenceError> {
     wait_ready(shared).await;
@@ -179,13 +180,17 @@ pub(in crate::engine) async fn extend(
     // An edit of an expired silence would create a new one, so the state is read under the lock.
     let write = |writer: &mut Writer<'_>| -> Result<Vec<Edit>, InvalidSilence> {
         let now = shared.clock.now();
-        let stored =
-            ids.iter().filter_map(|id| shared.tables.silences.get(id, shared.silences_since()));
 
         // All edits are checked first, so that a refused request has changed nothing.
         let mut edits = Vec::new();
-        for silence in stored.filter(|silence| silence.state(now) != State::Expired) {
-            let ends_at = Some(time::add(silence.ends_at, by));
+        for seen in silences {
+            let stored = shared.tables.silences.get(&seen.id, shared.silences_since());
+            let Some(silence) = stored.filter(|one| one.state(now) != State::Expired) else {
+                continue;
+            };
+
+            // Two copies of one request have seen the same end, and so add their time only once.
+            let ends_at = Some(time::add(seen.ends_at, by).max(silence.ends_at));
             let input = SilenceInput { ends_at, ..SilenceInput::from(&*silence) };
             edits.push(check(shared, actor, input, now, &mut EditBatch::default())?);
         }
@@ -212,6 +217,22 @@ pub(super) fn store(
     let edit = check(shared, audit.actor, input, now, batch)?;
     put(shared, writer, audit, &edit);
     Ok(edit)
+}
+
+/// Applies the rules of the flags `--silences.*` to an edit of the silence `current`.
+pub(in crate::engine) fn apply_rules(
+    shared: &Shared,
+    edit: &mut Edit,
+    current: Option<&Silence>,
+    now: Timestamp,
+) -> Result<(), InvalidSilence> {
+    let rules = shared.options.silence_rules();
+    rules.shorten(edit, now);
+
+    match rules.broken(edit, current, now) {
+        Some(rule) if !is_migrated(shared, edit.silence()) => Err(InvalidSilence::Rule(rule)),
+        _ => Ok(()),
+    }
 }
 
 fn check(
@@ -242,13 +263,8 @@ fn check(
     actor.check(edit.silence())?;
     edit.sign(&actor.login(), actor.shown_name());
 
-    let rules = shared.options.silence_rules();
-    rules.shorten(&mut edit, now);
-    if let Some(rule) = rules.broken(&edit, current.as_deref(), now)
-        && !is_migrated(shared, edit.silence())
-    {
-        return Err(InvalidSilence::Rule(rule));
-    }
+    apply_rules(shared, &mut edit, current.as_deref(), now)?;
+
     let own_bytes =
         || shared.tables.silences.bytes_of(&edit.silence().created_by, Silence::compiled_bytes);
     let check_share =

@@ -186,8 +186,15 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
             continue;
         }
 
-        found.rows.extend((found.rows.len() < ROWS_MAX).then(|| entry.row(request.now)));
-        found.edits.push((number, SilenceInput { id: "".into(), new_id, ..entry.input }));
+        let row = (found.rows.len() < ROWS_MAX).then(|| entry.row(request.now));
+        let input = SilenceInput { id: "".into(), new_id, ..entry.input };
+        if let Some(mistake) = app.engine.broken_silence_rule(input.clone()) {
+            found.wrong.push((number, mistake.to_string()));
+            continue;
+        }
+
+        found.rows.extend(row);
+        found.edits.push((number, input));
     }
     found
 }

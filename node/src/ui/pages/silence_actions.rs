@@ -115,7 +115,8 @@ pub(crate) async fn bulk(
     after_write(app, request, &to, written)
 }
 
-/// `None` unless somebody else has changed a silence that the button would still act on.
+/// `None` unless a silence that the button would still act on has changed since the page showed it.
+/// The visitor's own change counts only for *Extend*, which would add its time a second time.
 fn question(
     app: &App,
     request: &HttpRequest<'_>,
@@ -125,11 +126,16 @@ fn question(
     let now = request.now;
     let visitor = visitor(request, form);
     let versions = ShownVersions::read(form);
+    let is_extension = form.last("do") == "extend";
     let notice = |submission: &Submission| {
         let version = submission.ids().into_iter().find_map(|id| versions.get(id))?;
         let mut changes = submission.parts().iter().filter_map(|part| version.change(part, now));
 
-        changes.find(|change| !change.is_by(visitor.shown_name())).map(|change| change.sentence())
+        let change = changes.find(|change| is_extension || !change.is_by(visitor.shown_name()))?;
+        if change.is_by(visitor.shown_name()) {
+            return Some("You have changed this silence since you opened the page.".to_owned());
+        }
+        Some(change.sentence())
     };
 
     let unexpired = chosen.iter().filter(|one| one.first().state(now) != State::Expired);
@@ -140,7 +146,7 @@ fn question(
     }
 
     let f = Frame::new(app, request, "silences", "");
-    let page = QuestionPage { f, to, form, is_extension: form.last("do") == "extend", rows };
+    let page = QuestionPage { f, to, form, is_extension, rows };
     Some(page_with(request, StatusCode::OK, &page))
 }
 
@@ -168,6 +174,6 @@ async fn change(
     }
 
     let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_hours(1));
-    let written = app.engine.extend_silences_as(&actor, &submission.ids(), by).await?;
+    let written = app.engine.extend_silences_as(&actor, submission.parts(), by).await?;
     Ok(written.map_or(("over", SilenceWritten::default()), |written| ("extended", written)))
 }
