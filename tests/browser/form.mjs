@@ -221,6 +221,8 @@ async function acknowledgementForms(page, me) {
   await me.open(`alerts/${(await api('acknowledgements'))[0].fingerprint}`);
   await me.choose('[name=duration]', '30 min');
   await me.press('.acts [name=takeover]');
+  await me.see('h1:has-text("Take over this alert from bob?")');
+  await me.press('#save button');
   await owns('eve', 30);
   await me.press('.episode summary');
   await me.see('dd:has-text("acknowledged by eve until")');

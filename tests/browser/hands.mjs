@@ -103,6 +103,7 @@ async function twoPeople(t) {
 
   await bob.goto(`${base}/alerts/${fingerprint}`);
   await bob.locator('.acts [name=takeover]').click();
+  await bob.locator('#save button').click();
   await eventually('bob has the alert', async () => (await owners()) === 'bob');
 
   await ann.locator('[name=withdraw]').click();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tempfile::TempDir;
+use tocsin_core::message_id::group_sum;
 
 use crate::harness::browser::{browse, browser};
 use crate::harness::node::Node;
@@ -184,8 +185,28 @@ fn double_clicks_and_second_people_undo_nothing() {
 
 #[test]
 fn no_action_from_a_stale_page_undoes_a_second_persons_change() {
+    browse_actions("stale", false);
+}
+
+#[test]
+fn no_live_update_changes_what_a_pressed_button_does_or_removes_a_note() {
+    browse_actions("pressed", false);
+}
+
+#[test]
+fn no_other_kind_of_change_misleads_a_pressed_button_level_2() {
+    browse_actions("pressed", true);
+}
+
+fn browse_actions(script: &str, repeats: bool) {
     let node = start(&[], "/-/ready");
-    browse("stale", &json!({"base": address(node.port)}));
+    let hashes = serde_json::Map::from_iter((1..100).map(|number| {
+        let hash = group_sum(&format!(r#"{{}}:{{alertname="N{number}"}}"#), "ops");
+        (format!("N{number}"), format!("{hash:016x}").into())
+    }));
+
+    let (base, into) = (address(node.port), std::env::var("PAGE_PICTURES").ok());
+    browse(script, &json!({"base": base, "groupHashes": hashes, "repeats": repeats, "into": into}));
 }
 
 #[test]

@@ -399,7 +399,7 @@ pub(super) async fn act(
 
     let acknowledged = acknowledged(app, &alerts);
     let verdict = stale::judge(app, (&button, &ack), &chosen, (&alerts, &acknowledged));
-    let is_unasked = name.is_empty() || needs_confirmation(&form, action);
+    let is_unasked = name.is_empty() || needs_confirmation(&form, &button);
 
     let result = if verdict == stale::Verdict::Repeated {
         Ok(SilenceWritten::default())
@@ -517,9 +517,14 @@ fn is_extended(app: &App, alert: Fingerprint, ack: &AckRequest) -> bool {
     })
 }
 
-/// Buttons for many alerts lead to the page first, whose form has a duration.
-fn needs_confirmation(form: &Query<'_>, action: AckAction) -> bool {
-    let value = form.last(action.field());
+/// Buttons for many alerts lead to the question first, whose form has a duration. So does a
+/// takeover on an alert's page, where the button takes the place of *I'm on it*.
+fn needs_confirmation(form: &Query<'_>, button: &AckButton) -> bool {
+    if button.action == AckAction::TakeOver && button.to.starts_with("alerts/") {
+        return button.asked.is_none();
+    }
+
+    let value = form.last(button.action.field());
     let is_direct = value.starts_with("group-") || value.parse::<Fingerprint>().is_ok();
     !is_direct && form.last("duration").is_empty()
 }

@@ -31,6 +31,7 @@ pub(crate) static SCRIPT: LazyLock<PackedAsset> = LazyLock::new(|| {
         include_str!("assets/script/times.js"),
         include_str!("assets/script/morph.js"),
         include_str!("assets/script/hold.js"),
+        include_str!("assets/script/buttons.js"),
         include_str!("assets/script/load.js"),
         include_str!("assets/script/stream.js"),
         include_str!("assets/script/links.js"),
@@ -93,7 +94,7 @@ mod tests {
 
     #[test]
     fn script_and_style_are_small() {
-        assert!(SCRIPT.packed.len() < 13 * 1024, "script: {} bytes packed", SCRIPT.packed.len());
+        assert!(SCRIPT.packed.len() < 15 * 1024, "script: {} bytes packed", SCRIPT.packed.len());
         assert!(STYLE.packed.len() < 12 * 1024, "style: {} bytes packed", STYLE.packed.len());
     }
 }

@@ -98,6 +98,8 @@ impl Held {
 pub(crate) struct ShownAck {
     pub(crate) name: String,
     pub(crate) since: When,
+    /// The owner's comment; may be empty.
+    pub(crate) note: String,
     /// The comment and the remaining time.
     pub(crate) more: String,
     /// The silence.
@@ -338,6 +340,7 @@ pub(crate) fn shown_ack(silence: &Silence, now: Timestamp) -> ShownAck {
             name => name.to_owned(),
         },
         since: When::distance(silence.updated_at, now),
+        note: silence.reason().to_owned(),
         more: format!("{why} ({left} left)"),
         id: silence.id.to_string(),
         version: Version::of([silence]),

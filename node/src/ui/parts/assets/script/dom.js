@@ -17,9 +17,10 @@ const write = (node, text) => {
   if (node.textContent !== text) node.textContent = text;
 };
 
+/** Phones add a blank after a completed word, and the server trims names too. */
 const saved = (name) => {
   try {
-    return localStorage.getItem(name) ?? '';
+    return (localStorage.getItem(name) ?? '').trim();
   } catch {
     return '';
   }

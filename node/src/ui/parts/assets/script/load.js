@@ -1,6 +1,7 @@
 // Loads pages, and puts their parts in place of the present ones.
 
 const ALL_PARTS = ['#top', '#banners', '#main', '#foot'];
+const FRAME_PARTS = ['#top', '#banners'];
 /** The parts that follow the filter while somebody types. */
 const FILTERED_PARTS = ['#problem', '#state', '#list', '.strip'];
 const RETRIES_AFTER_MS = [3000, 6000];
@@ -36,8 +37,11 @@ const abortLoad = () => {
   runningLoad = undefined;
 };
 
-/** The newest request wins. `live` means that the reader has not asked for the page. */
-const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live = false } = {}) => {
+/**
+ * Loads a page; the newest request wins. `isUnasked` means that the reader has not asked for the page.
+ * A `live` update is also held back while somebody reads the list.
+ */
+const load = async (url, { parts = ALL_PARTS, options = {}, force = false, ...kind } = {}) => {
   const number = ++loadCount;
   const until = force ? performance.now() : 0;
   const controller = new AbortController();
@@ -54,7 +58,7 @@ const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live 
     if (!$('#main', page))
       return showLost(`This node did not return a page (status ${response.status})`);
 
-    adopt(page, parts, until, live);
+    adopt(page, { parts, until, ...kind });
     document.dispatchEvent(new CustomEvent('shown', { detail: String(url) }));
   } catch (error) {
     if (error.name !== 'AbortError') showLost();
@@ -68,35 +72,52 @@ const load = async (url, { parts = ALL_PARTS, options = {}, force = false, live 
   }
 };
 
-const adopt = (page, parts, until, live) => {
+/** A newer page may lack the form that acknowledges, and the text that somebody types into it. */
+const isTypingNote = () =>
+  $$('#who input').some(
+    (field) => field === document.activeElement || (field.touched && field.value),
+  );
+
+/** Puts parts of a loaded page in place of the present ones. */
+const showParts = (page, selectors, until) => {
+  for (const selector of selectors) {
+    const from = $(selector);
+    const to = $(selector, page);
+    if (from && to) morph(from, to.cloneNode(true), until);
+  }
+
+  showTimes();
+  fillInSettings();
+  countSelected();
+  offerFile();
+  awaitFlush();
+};
+
+const adopt = (page, { parts, until, live = false, isUnasked = false }) => {
   $('#lost')?.remove();
   readServerClock(page);
   document.title = page.title || document.title;
   document.body.dataset.versions = page.body.dataset.versions ?? '';
   if (parts.includes('#main')) document.body.dataset.topics = page.body.dataset.topics ?? '';
 
-  const show = (selectors) => {
-    for (const selector of selectors) {
-      const from = $(selector);
-      const to = $(selector, page);
-      if (from && to) morph(from, to.cloneNode(true), until);
-    }
+  // An update that the reader has not asked for must spoil neither a note nor a click.
+  const guard = isUnasked ? watchButtons : (update) => update();
+  const isSafe = (part) => !isUnasked || FRAME_PARTS.includes(part) || !isTypingNote();
 
-    showTimes();
-    fillInSettings();
-    countSelected();
-    offerFile();
-    awaitFlush();
-  };
-  const showAll = () => {
-    endHold(!parts.includes('#banners'));
-    show(parts);
-  };
+  const showAll = () =>
+    guard(() => {
+      endHold(!parts.includes('#banners'));
+      showParts(page, parts.filter(isSafe), until);
+    });
 
   if (live && isReading() && !isBrief) {
     const hasList = parts.length > 2 && (hasSelection() || Boolean($('#list [data-key]')));
-    hold(page, hasList, showAll);
-    show(parts.filter((one) => one === '#top' || (one !== '#banners' && !hasList)));
+    const unheld = parts.filter((one) => one === '#top' || (one !== '#banners' && !hasList));
+
+    guard(() => {
+      hold(page, hasList, showAll);
+      showParts(page, unheld.filter(isSafe), until);
+    });
   } else {
     showAll();
   }
@@ -118,22 +139,25 @@ const urlOf = (form, button) => {
   return url;
 };
 
-const refresh = (live = true) => {
+const refresh = (live = true, isUnasked = live) => {
   // A refresh would abort the running request, and in a storm no request would ever finish.
   isRefreshDue = live && Boolean(runningLoad);
   if (isRefreshDue) return;
 
   // The result of a form has no address, so a refresh would lose it.
-  const frame = ['#top', '#banners'];
   const isResult = !document.body.dataset.topics;
   if (isResult || $('[data-form], [data-import], [data-settings], .trials'))
-    return load(location.href, { parts: frame, live });
+    return load(location.href, { parts: FRAME_PARTS, live, isUnasked });
 
   const filter = $('[data-type]');
   if (filter && filter.value !== filter.defaultValue)
-    return load(urlOf(filter.form), { parts: [...frame, ...FILTERED_PARTS], live });
+    return load(urlOf(filter.form), {
+      parts: [...FRAME_PARTS, ...FILTERED_PARTS],
+      live,
+      isUnasked,
+    });
 
-  return load(location.href, { live });
+  return load(location.href, { live, isUnasked });
 };
 
 const showLost = (reason = 'No connection to this node') => {

@@ -1,7 +1,7 @@
 // Updates a part of the page, but keeps the focus, ticks, open details and typed text.
 
 /** The attributes that the reader or the script sets. */
-const OWN_ATTRIBUTES = ['open', 'data-at', 'aria-busy'];
+const OWN_ATTRIBUTES = ['open', 'data-at', 'aria-busy', 'aria-disabled'];
 
 const key = (node) => node.dataset?.key ?? node.dataset?.part ?? node.id ?? '';
 

@@ -4,6 +4,7 @@ const start = () => {
   startTimes();
   startMorphing();
   startHolding();
+  startWatchingButtons();
   startStream();
   startActions();
   startLinks();

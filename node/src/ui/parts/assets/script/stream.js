@@ -71,7 +71,8 @@ const listen = () => {
 
 const startStream = () => {
   on('visibilitychange', () => {
-    if (isLive() && !document.hidden) refresh(false);
+    // Whoever returns to the tab gets the present list at once, but has not asked for it.
+    if (isLive() && !document.hidden) refresh(false, true);
     listen();
   });
 

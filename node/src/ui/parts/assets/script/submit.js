@@ -2,8 +2,8 @@
 // without a response leaves the page as it is.
 
 const UNANSWERED_AFTER_MS = 8000;
-/** A changed button takes no click for this long, because the click was meant for the old one. */
-const SETTLE_MS = 600;
+/** Stands for the action of a notice that the response to any action removes. */
+const ANY_ACTION = '*';
 
 /** Returns the function that frees the button. A shield covers whatever comes to lie there. */
 const occupy = (button) => {
@@ -23,8 +23,7 @@ const occupy = (button) => {
 };
 
 /** The notice stays until it is dismissed, or the same action gets a response. */
-const showUnanswered = (reason, action) => {
-  const text = `${reason} It may not have been carried out; check before you try again. `;
+const showNotice = (text, action) => {
   const notice = make('p', { id: 'unanswered', className: 'banner bad', role: 'alert' }, text);
   notice.action = action;
   notice.append(make('button', { className: 'plain', onclick: () => notice.remove() }, 'Dismiss'));
@@ -33,6 +32,9 @@ const showUnanswered = (reason, action) => {
   $('#news').append(notice);
 };
 
+const showUnanswered = (reason, action) =>
+  showNotice(`${reason} It may not have been carried out; check before you try again. `, action);
+
 /** Shows a question, a mistake or a result, as the browser would after the form's request. */
 const showResponse = (page, url) => {
   abortLoad();
@@ -40,7 +42,7 @@ const showResponse = (page, url) => {
   Object.assign(document.body.dataset, page.body.dataset);
 
   $('#main').replaceChildren();
-  adopt(page, ALL_PARTS, performance.now(), false);
+  adopt(page, { parts: ALL_PARTS, until: performance.now() });
   listen();
 
   scrollTo({ top: 0, behavior: 'instant' });
@@ -67,6 +69,9 @@ const submit = async (event) => {
   event.preventDefault();
   if (button.matches('[aria-busy]')) return;
 
+  if (isMeantForOldButton(button))
+    return showNotice('Nothing was done, because the page changed as you clicked. ', ANY_ACTION);
+
   const url = button.hasAttribute('formaction') ? button.formAction : form.action;
   const action = `${form.id} ${button.name} ${button.value}`;
   const settledAt = Date.now() + SETTLE_MS;
@@ -81,7 +86,7 @@ const submit = async (event) => {
 
   try {
     const response = await send(form, button, url).finally(() => clearTimeout(timer));
-    if ($('#unanswered')?.action === action) $('#unanswered').remove();
+    if ([action, ANY_ACTION].includes($('#unanswered')?.action)) $('#unanswered').remove();
 
     if (response.redirected) {
       // The next page has no shield, so it must not come before a second click could.
